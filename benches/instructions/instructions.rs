@@ -1,11 +1,7 @@
 //! Counts the instructions of every routine with callgrind: `cargo bench -p consensus-bench-instructions`.
 //! docs/reference/tiers.md describes the counts, and `consensus-bench gate` compares them.
 
-#![expect(
-    missing_docs,
-    unused_qualifications,
-    reason = "gungraun's macros write whole paths and no documents"
-)]
+#![expect(missing_docs, reason = "gungraun's macros write no documents")]
 
 use std::hint::black_box;
 

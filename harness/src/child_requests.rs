@@ -7,7 +7,8 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_explore::{ExploreError, ScheduleSeries, TraceRequest};
 use consensus_bench_gate::gate::instructions::count_work;
 use consensus_bench_gate::gate::run_schedules;
-use consensus_bench_paired::counted_side::{WorkloadsError, run_forked};
+use consensus_bench_paired::counted_side::WorkloadsError;
+use consensus_bench_paired::forked_runs::{run_forked, run_warmed};
 use consensus_bench_paired::measure_row_block;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::request::HARNESS_VERSION;
@@ -45,6 +46,7 @@ enum AnswerError {
 impl AnswerError {
     fn exit_code(&self) -> u8 {
         match self {
+            AnswerError::Workloads(WorkloadsError::Fork(_)) => EXIT_TOOL,
             AnswerError::Request(_)
             | AnswerError::Suite(_)
             | AnswerError::Workloads(_)
@@ -113,6 +115,7 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
             let (protocol, workloads) = asked.resolve(suite)?;
             serde_json::to_string(&run_forked(&protocol, &workloads, &seeds)?)?
         }
+        ChildRequest::Warmed { runs } => serde_json::to_string(&run_warmed(suite, &runs)?)?,
         ChildRequest::WorkloadProfile { asked, metric, cpu_s } => {
             let (protocol, workloads) = asked.resolve(suite)?;
             serde_json::to_string(&sample_workloads(&protocol, &workloads, &metric, cpu_s))?

@@ -107,8 +107,8 @@ enum Subcommands {
     ///
     /// Runs and baselines are measured again, interleaved, if their programs are still available. Two builds of
     /// this program, or two of its protocols, are measured interleaved and judged by the gate's policy: a
-    /// regression that blocks exits with 3. If a run or baseline has the name of a protocol, the run or baseline
-    /// is used.
+    /// regression that blocks exits with 3. Where valgrind is installed, their instructions are counted too. If a run
+    /// or baseline has the name of a protocol, the run or baseline is used.
     #[command(after_help = "Examples:\n  cargo consensus-bench compare main latest\n  \
                       cargo consensus-bench compare ./before ./after --protocol raft-rs\n  \
                       cargo consensus-bench compare raft-rs openraft")]
@@ -321,6 +321,7 @@ fn has_server_preset() -> bool {
 
 /// Parses the subcommand, and replaces paths of manifests with the names of their protocols.
 fn parse(mut matches: clap::ArgMatches) -> Result<Subcommands, Failure> {
+    names::refuse_settings_in_rows(&matches)?;
     let mut command = Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(exit_with_message).command;
     manifests::resolve_paths(names::protocol_arguments(&mut command))?;
     Ok(command)

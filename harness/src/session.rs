@@ -43,6 +43,7 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::place::typed_arguments;
 use consensus_bench_run::settle::scaled_job_of;
 use consensus_bench_run::suite::Registration;
+use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::{CodePath, protocol_of};
 use consensus_bench_store::{
     NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program, own_features,
@@ -135,6 +136,8 @@ pub struct Session {
     throttle: WriteThrottle,
     /// The descriptors of the protocols that ran, by name, for the advice.
     descriptors: BTreeMap<String, Descriptor>,
+    /// The protocols of the program.
+    suite: Suite,
     /// Whether every table is printed, instead of only the short ones.
     details: bool,
     /// Whether a regression against the baseline sets the exit code.
@@ -215,6 +218,7 @@ impl Session {
             released: OnceLock::new(),
             throttle: WriteThrottle::start(),
             descriptors: BTreeMap::new(),
+            suite: Suite::default(),
             details: false,
             fails_on_regression: false,
             has_regressed: false,

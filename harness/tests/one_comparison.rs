@@ -29,6 +29,7 @@ const POLICY: &str = r#"
 build = { arguments = [], program = "starter" }
 scenarios.files = ["own.toml"]
 exact.scenarios = ["small_writes", "wide_area", "mine"]
+instructions.effect = "ignore"
 paired = { block_ms = 10, screen_pairs = 6, tolerance = 1.0 }
 rule = [
     { tier = "paired", effect = "ignore" },

@@ -242,7 +242,7 @@ fn a_run_is_saved_compared_and_listed() {
     assert!(!text(&second.stdout).contains("Failure detection"), "that is for those who ask for every table");
     let said = text(&second.stdout);
     assert!(
-        said.contains("the same program, nothing was timed") && !said.contains("throughput_per_s"),
+        said.contains("the same code, which is not timed") && !said.contains("throughput_per_s"),
         "{said}"
     );
     assert!(place.says("compare before latest --all").contains("throughput_per_s"));

@@ -482,7 +482,20 @@ fn workloads_are_judged_once_their_counts_are_committed() {
     let (code, reported) = gate();
     assert!(code == Some(5) && reported.contains("changed: 2 counts of "), "{reported}");
     let (_, reported) = repository.gate("--tier exact --verbose");
-    assert!(reported.contains("raft-rs has no attack, rejoin"), "{reported}");
+    assert!(reported.contains("raft-rs has no attack, "), "{reported}");
+
+    // An earlier release did not count the heap of some protocols.
+    assert!(repository.run("baseline exact --protocol raft-rs").status.success());
+    let mut counts: serde_json::Value =
+        serde_json::from_str(&repository.read("baselines/exact.json")).unwrap();
+    for row in counts["rows"].as_object_mut().unwrap().values_mut() {
+        row.as_object_mut()
+            .unwrap()
+            .retain(|metric, _| !metric.contains("alloc") && !metric.contains("heap"));
+    }
+    repository.write("baselines/exact.json", &counts.to_string());
+    let (code, reported) = gate();
+    assert!(code == Some(0) && reported.contains("lacks the heap of raft-rs"), "{reported}");
 
     // The default policy has no scenario, and reads a file that has one.
     assert!(repository.run("baseline exact --protocol raft-rs").status.success());

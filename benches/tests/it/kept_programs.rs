@@ -21,7 +21,7 @@ fn missing_or_changed_program_is_reported_and_numbers_remain() {
     let [program] = &programs(&place)[..] else { panic!("one build is kept once") };
     let whole = std::fs::read(program).unwrap();
     let built = std::fs::metadata(env!("CARGO_BIN_EXE_consensus-bench")).unwrap().len();
-    assert!((whole.len() as u64) < built, "it is kept without its debug sections");
+    assert_eq!(whole.len() as u64, built, "it is kept with its line tables");
 
     let compared = |code: i32, reason: &str| {
         let compared = place.run("compare before latest");

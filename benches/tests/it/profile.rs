@@ -137,3 +137,23 @@ fn a_workload_is_profiled_without_its_preparation_and_advised_on_only_for_its_pr
     std::fs::remove_file(folder.join("build.json")).unwrap();
     assert!(place.says("recommend").contains("raft-rs, catch_up: its newest profile is of another build"));
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn pprof_samples_if_the_kernel_refuses_a_timer_for_the_thread() {
+    let place = Place::new();
+    let mut command = std::process::Command::new("bash");
+    command.args([
+        "-c",
+        "ulimit -i 0 && exec \"$0\" profile many_replicas/raft-rs --duration 100ms --format json",
+    ]);
+    command.arg(env!("CARGO_BIN_EXE_consensus-bench")).env("CONSENSUS_BENCH_HOME", place.home());
+    let output = command.current_dir(place.path()).output().unwrap();
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    let profile: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let owned = |owner: &str| profile["owners"]["samples"][owner].as_u64().unwrap_or(0);
+    assert!(owned("library") > 0, "{}", profile["owners"]);
+    // The samples that pprof loses in the C library have no owner.
+    let all = profile["sampling"]["samples"].as_u64().unwrap();
+    assert!(owned("library") + owned("adapter") + owned("harness") < all, "{} of {all}", profile["owners"]);
+}

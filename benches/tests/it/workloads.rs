@@ -36,7 +36,7 @@ fn lacking(protocol: &str) -> String {
 
 #[test]
 fn raft_takes_every_path_of_a_log() {
-    assert_eq!(lacking("raft-rs"), "attack rejoin many_members pending_updates");
+    assert_eq!(lacking("raft-rs"), "attack rejoin many_members pending_updates long_idle leave");
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn pbft_takes_the_path_of_an_attack() {
     assert_eq!(
         lacking("pbft"),
         "quorum_reads lease_reads follower_reads snapshot member_change rejoin many_members hand_over pending_reads \
-         pending_updates conflicting_tail"
+         pending_updates conflicting_tail follower_writes dead_member long_idle leave"
     );
 }
 

@@ -2,10 +2,12 @@
 //!
 //! To add a benchmark to all comparisons, add a line to [`LOOPS`], or a script to [`PATHS`].
 
+use std::path::PathBuf;
+
 use consensus_bench_data::plan::{Lifespan, Plan, Work};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{StorageConfig, TransportKind};
-use consensus_bench_paired::{BLOCK_SCENARIO, BlockQuantity};
+use consensus_bench_paired::{BLOCK_SCENARIO, BlockQuantity, HEAD};
 use consensus_bench_run::workloads::{CodePath, PATHS, Workload};
 
 pub use crate::report::{split_row, without_read_mode};
@@ -129,6 +131,20 @@ pub enum Benchmark {
     Workload(Workload),
     /// A scenario in virtual time, with the counts of its row.
     Counted(Box<Plan>),
+    /// A scenario in virtual time that both sides have run already.
+    Rows(Box<CountedRows>),
+}
+
+/// The rows of a scenario in virtual time. Stored results have such rows, and so has the gate, because the programs of earlier
+/// releases can only run a whole scenario.
+#[derive(Clone, Debug)]
+pub struct CountedRows {
+    /// The rows of base and head.
+    pub rows: [Row; 2],
+    /// The programs that confirm a difference under fresh seeds, as far as they are at hand.
+    pub programs: [Option<PathBuf>; 2],
+    /// Whether different harnesses have counted the rows.
+    pub has_other_harness: bool,
 }
 
 impl Benchmark {
@@ -146,6 +162,7 @@ impl Benchmark {
         match self {
             Benchmark::Timed { plan, .. } | Benchmark::Counted(plan) => &plan.name,
             Benchmark::Workload(workload) => workload.name(),
+            Benchmark::Rows(counted) => &counted.rows[HEAD].plan.name,
         }
     }
 

@@ -1,13 +1,12 @@
 //! Chooses the regressions whose causes are worth a profile.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use consensus_bench_data::metric::{
     CPU_NS_PER_COMMIT, Key, RESPONSE_NS_P50, RESPONSE_NS_P99, THROUGHPUT_PER_S,
 };
 use consensus_bench_paired::workloads::Surveyed;
-use consensus_bench_paired::{BlockQuantity, PairedComparison, PairedResult, SideSetup};
+use consensus_bench_paired::{BlockQuantity, PairedComparison, PairedResult};
 use consensus_bench_run::workloads::{COUNTS, Workload};
 
 use crate::findings::Findings;
@@ -21,15 +20,10 @@ const MAX_TIMINGS: usize = 12;
 #[derive(Clone, Copy)]
 #[allow(missing_docs)]
 pub enum Regression<'a> {
-    /// A timing. `debug_program` is the head's program with its debug sections.
-    Timing {
-        spec: &'a PairedComparison,
-        quantity: &'a BlockQuantity,
-        result: &'a PairedResult,
-        debug_program: &'a Path,
-    },
+    /// A timing.
+    Timing { spec: &'a PairedComparison, quantity: &'a BlockQuantity, result: &'a PairedResult },
     /// A count of a workload, with the values of base and head under the plain seed.
-    Count { sides: [&'a SideSetup; 2], workload: &'a Workload, key: &'a Key, values: [f64; 2] },
+    Count { workload: &'a Workload, key: &'a Key, values: [f64; 2] },
 }
 
 /// A regression that can be profiled, with the place of its finding.
@@ -57,8 +51,7 @@ pub(crate) fn of_counts<'a>(
         let one = surveyed.iter().find(|one| finding.row == pairing.row(one.workload.name()))?;
         let key = COUNTS.into_iter().find(|key| finding.is_on(key))?;
         let values = one.values_that_show(key.name(), finding.head? - finding.base?)?;
-        let regression =
-            Regression::Count { sides: pairing.sides.each_ref(), workload: &one.workload, key, values };
+        let regression = Regression::Count { workload: &one.workload, key, values };
         Some(Candidate { pairing: index, tier: Tier::Exact, finding: place, regression })
     });
     candidates.collect()
@@ -70,7 +63,7 @@ pub(crate) fn add_causes(
     candidates: Vec<Candidate<'_>>,
     pairings: &[Pairing],
     found: &mut [Findings],
-    profile: impl Fn(&str, Regression<'_>) -> Explanation,
+    profile: impl Fn(&Pairing, &str, Regression<'_>) -> Explanation,
 ) {
     let mut sized: Vec<_> = candidates
         .into_iter()
@@ -89,7 +82,7 @@ pub(crate) fn add_causes(
     let timings = ranked.iter().filter(|(_, one)| one.tier == Tier::Paired);
     for (_, one) in counts.chain(timings.take(MAX_TIMINGS)) {
         let finding = &mut found[one.pairing].of_tier(one.tier).findings[one.finding];
-        finding.explanation = profile(&finding.row, one.regression);
+        finding.explanation = profile(&pairings[one.pairing], &finding.row, one.regression);
     }
     found.iter_mut().for_each(|found| blame_followers(&mut found.timings.findings));
 }

@@ -1,78 +1,49 @@
-//! The one comparison. It surveys the workloads, judges the counts, runs all timings interleaved, and has the largest
+//! The one comparison. It counts the work of each protocol, runs the timings that can have changed interleaved, and has the largest
 //! regressions profiled.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::rounded;
 use consensus_bench_paired::workloads::Surveyed;
-use consensus_bench_paired::{
-    BASE, ComparisonError, HEAD, PairedComparison, PairedResult, SideSetup, run_comparisons,
-};
-use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
+use consensus_bench_paired::{BASE, PairedComparison, PairedResult, run_comparisons};
+use consensus_bench_run::workloads::Workload;
 
-use crate::benchmark::{Benchmark, PATHS_NAME};
+use crate::benchmark::Benchmark;
 use crate::causes::{self, Candidate, Regression, add_causes};
-use crate::counts;
 use crate::findings::Findings;
-use crate::pairing::{CompareOptions, Host, Pairing, Surveys};
+use crate::observer::Observer;
+use crate::pairing::{CompareOptions, Host, Pairing};
 use crate::policy::time_of;
-use crate::report::{Explanation, Finding, FindingVerdict, Tier, VerdictEffect};
+use crate::report::{
+    Explanation, Finding, FindingVerdict, RowName, Tier, TierStatus, VerdictEffect, size_of_change,
+};
+use crate::stages::{CountedPairing, Stages};
+use crate::surveys::Surveys;
 use crate::timings::Timing;
 use crate::trades::allow_trades;
 
 /// The share of the time limit that is kept for profiles.
 const PROFILES_SHARE: f64 = 0.1;
-const OLDER_NOTE: &str = "the workloads are not compared, because one of the programs has none or other ones";
-
-/// The caller's part in a comparison.
-#[derive(Clone, Copy)]
-pub struct Observer<'a> {
-    /// Is called once, with the size and the time limit of the timings.
-    pub announce: &'a dyn Fn(&str),
-    /// Is called with the current step.
-    pub progress: &'a dyn Fn(&str),
-    /// Profiles a regression.
-    pub explain: &'a dyn Fn(Regression<'_>) -> Explanation,
-    /// Returns the library's share of the CPU time of workloads, if the program can tell.
-    pub library_share: &'a dyn Fn(&SideSetup, &[Workload]) -> Option<f64>,
-}
 
 /// Compares the sides of each pairing on its benchmarks, and returns the findings of each. A benchmark that fails does
 /// not affect the others, except that a protocol which hangs in its survey is not run again. An interrupt and the time
-/// limit keep the findings so far.
-pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Observer<'_>) -> Vec<Findings> {
+/// limit keep the findings so far. `surveys` may be those of earlier calls.
+pub fn compare(
+    pairings: &[Pairing],
+    options: &CompareOptions<'_>,
+    surveys: &Surveys,
+    observer: Observer<'_>,
+) -> Vec<Findings> {
     let mut found = vec![Findings::default(); pairings.len()];
-    let mut surveys = Vec::new();
+    let counted = count_all(pairings, &Stages { options, observer, surveys }, &mut found);
     let mut timings = Vec::new();
-    for (index, (pairing, found)) in pairings.iter().zip(&mut found).enumerate() {
-        if pairing.is_same {
-            pass_unmeasured(pairing, options, found);
-            continue;
-        }
-        (observer.progress)(&format!(
-            "counts of {}, protocol {} of {}",
-            pairing.name,
-            index + 1,
-            pairings.len()
-        ));
-        let surveyed = survey(pairing, options, found);
-        if let Some((_, error)) = found.failures.iter().find(|(_, error)| error.is_timeout()).cloned() {
-            fail_unmeasured(pairing, &error, options, found);
-            continue;
-        }
-        let first_tier = if options.judges(Tier::Exact) { Tier::Exact } else { Tier::Paired };
-        found.of_tier(first_tier).notes.extend(pairing.note_on_harness());
-        if options.judges(Tier::Exact) {
-            counts::judge(pairing, &surveyed, options, found);
-        }
-        if options.judges(Tier::Paired) {
-            let mut own = pairing.timings(options, found);
-            own.extend(surveyed.iter().filter_map(|one| pairing.timing_of(one, options, found)));
-            timings.extend(own.into_iter().map(|timing| (index, timing)));
-        }
-        surveys.push((index, surveyed));
+    let mut untimed = vec![Vec::new(); pairings.len()];
+    for one in counted.iter().filter(|_| options.judges(Tier::Paired)) {
+        let [own, same] = choose_timings(&pairings[one.index], one, options, surveys, &mut found[one.index]);
+        untimed[one.index].extend(same.into_iter().flat_map(|timing| timing.blanks));
+        timings.extend(own.into_iter().map(|timing| (one.index, timing)));
     }
 
     let measured = Measured::run(&timings, pairings, options, observer);
@@ -82,55 +53,150 @@ pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Obs
         let result = &measured.results[place];
         let first = found[*index].timings.findings.len();
         timing.add_findings(&spec.quantities, result, options, &mut found[*index]);
+        let instructions =
+            spec.workload().and_then(|workload| surveys.instructions_of(&pairings[*index], &workload));
+        let named = instructions.filter(|one| one.is_loss() && one.explanation.function.is_some());
         let judged = spec.quantities.iter().filter_map(|one| Some((one, result.metrics.get(one.metric)?)));
         for (finding, (quantity, judged)) in (first..).zip(judged) {
             // Throughput and latency follow from the CPU time.
-            if judged.verdict == FindingVerdict::Regressed && !quantity.needs_quiet {
-                let regression = Regression::Timing {
-                    spec,
-                    quantity,
-                    result,
-                    debug_program: &pairings[*index].debug_program,
-                };
-                candidates.push(Candidate { pairing: *index, tier: Tier::Paired, finding, regression });
+            if judged.verdict != FindingVerdict::Regressed || quantity.needs_quiet {
+                continue;
+            }
+            match &named {
+                Some(named) => {
+                    found[*index].timings.findings[finding].explanation =
+                        Explanation { library: None, ..named.explanation.clone() }
+                }
+                None => {
+                    let regression = Regression::Timing { spec, quantity, result };
+                    candidates.push(Candidate { pairing: *index, tier: Tier::Paired, finding, regression });
+                }
             }
         }
     }
-    for (index, surveyed) in &surveys {
+    for CountedPairing { index, surveyed, .. } in &counted {
         let pairing = &pairings[*index];
+        found[*index].timings.findings.append(&mut untimed[*index]);
         candidates.extend(causes::of_counts(*index, pairing, surveyed, &found[*index]));
         if options.judges(Tier::Paired) {
             found[*index].timings.findings.extend(pairing.judge_flushes(options));
         }
     }
-    add_causes(candidates, pairings, &mut found, |row, regression| {
+    add_causes(candidates, pairings, &mut found, |pairing, row, regression| {
         (observer.progress)(&format!("profiles of {row}"));
         let has_time = Instant::now() < measured.until && !interrupt::requested();
-        if has_time { (observer.explain)(regression) } else { Explanation::default() }
+        if has_time { observer.profiler.explain(pairing, regression) } else { Explanation::default() }
     });
     for (pairing, found) in pairings.iter().zip(&mut found) {
         if !interrupt::requested() {
-            found.timings.fine_print.extend(note_on_library(pairing, &found.timings.findings, observer));
+            found.timings.fine_print.extend(note_on_library(
+                pairing,
+                &found.timings.findings,
+                surveys,
+                observer,
+            ));
         }
-        allow_trades([&mut found.counts, &mut found.timings], options.policy);
+        allow_trades([&mut found.counts, &mut found.instructions, &mut found.timings], options.policy);
         found.timings.judged = found.timings.findings.iter().filter(|one| one.metric.is_some()).count();
     }
     found
 }
 
-/// Says how much slower the library alone could be in the workloads whose CPU time has passed.
-fn note_on_library(pairing: &Pairing, timings: &[Finding], observer: Observer<'_>) -> Option<String> {
+/// Counts each protocol, and begins with those that the change reaches.
+fn count_all(pairings: &[Pairing], stages: &Stages<'_>, found: &mut [Findings]) -> Vec<CountedPairing> {
+    let mut protocols: Vec<Vec<usize>> = Vec::new();
+    let code_of = |index: usize| pairings[index].sides.each_ref().map(|side| (&side.program, &side.protocol));
+    for (index, pairing) in pairings.iter().enumerate() {
+        match protocols.iter_mut().find(|indices| code_of(indices[0]) == code_of(index)) {
+            _ if pairing.is_same => pass_unmeasured(pairing, stages.options, &mut found[index]),
+            Some(indices) => indices.push(index),
+            None => protocols.push(vec![index]),
+        }
+    }
+    protocols.sort_by_key(|indices| !pairings[indices[0]].is_reached);
+    let mut all = Vec::new();
+    let mut of_head = Vec::new();
+    for indices in protocols {
+        let (counted, runs) = stages.count(&indices, pairings, found);
+        all.extend(counted);
+        of_head.extend(runs);
+    }
+    all.sort_by_key(|one| one.index);
+    // A comparison of some workloads leaves much unmeasured on purpose.
+    let whole = all.iter().find(|one| one.is_reached && pairings[one.index].has_all_paths());
+    let is_complete =
+        found.iter().all(|one| one.instructions.status == TierStatus::Ran) && !of_head.is_empty();
+    if let Some(CountedPairing { index, .. }) = whole.filter(|_| is_complete) {
+        found[*index]
+            .instructions
+            .notes
+            .extend(stages.observer.profiler.note_on_unmeasured(&pairings[*index], &of_head));
+    }
+    all
+}
+
+/// Returns the timings of a pairing that can have changed, and those that cannot.
+fn choose_timings(
+    pairing: &Pairing,
+    counted: &CountedPairing,
+    options: &CompareOptions<'_>,
+    surveys: &Surveys,
+    found: &mut Findings,
+) -> [Vec<Timing>; 2] {
+    let has_same_instructions = |one: &Surveyed| {
+        let instructions = surveys.instructions_of(pairing, &one.workload);
+        one.behaves_alike() && instructions.is_some_and(|instructions| instructions.base == instructions.head)
+    };
+    let mut all: Vec<_> = pairing.timings(options, found).into_iter().map(|timing| (timing, false)).collect();
+    let mut losses: Vec<Finding> =
+        counted.surveyed.iter().filter_map(|one| surveys.instructions_of(pairing, &one.workload)).collect();
+    // The gate can accept a loss of instructions, and must then still judge the time.
+    losses.retain(|one| options.only.is_none() && one.is_loss() && one.effect == VerdictEffect::Block);
+    let settled = without_largest(losses);
+    found.timings.fine_print.extend((!settled.is_empty()).then(|| {
+        format!(
+            "{}: of the workloads that one function has made worse, only the worst is timed",
+            pairing.name
+        )
+    }));
+    for one in
+        counted.surveyed.iter().filter(|one| !settled.contains(&pairing.row(one.workload.name()).into()))
+    {
+        all.extend(pairing.timing_of(one, options, found).map(|timing| (timing, has_same_instructions(one))));
+    }
+    let (same, open): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|(_, is_same)| *is_same || !counted.is_reached);
+    found.unreached.extend((!counted.is_reached).then(|| pairing.sides[BASE].protocol.clone()));
+    [open, same].map(|timings| timings.into_iter().map(|(timing, _)| timing).collect())
+}
+
+/// Returns the rows of the losses for which the same function has caused a larger one.
+fn without_largest(mut losses: Vec<Finding>) -> Vec<RowName> {
+    losses.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
+    let mut functions = BTreeSet::new();
+    losses.retain(|one| one.explanation.function.clone().is_some_and(|function| !functions.insert(function)));
+    losses.into_iter().map(|one| one.row).collect()
+}
+
+/// Says how much slower the library alone could be in the workloads whose CPU time has passed, unless their
+/// instructions were counted.
+fn note_on_library(
+    pairing: &Pairing,
+    timings: &[Finding],
+    surveys: &Surveys,
+    observer: Observer<'_>,
+) -> Option<String> {
     let passed = |workload: &Workload| {
         let row = pairing.row(workload.name());
         timings
             .iter()
             .find(|one| one.row == row && one.verdict == FindingVerdict::Passed && one.shift.is_some())
+            .filter(|_| surveys.instructions_of(pairing, workload).is_none())
     };
     let workloads: Vec<Workload> =
         pairing.workloads().iter().filter(|one| passed(one).is_some()).cloned().collect();
     let tolerance = workloads.iter().filter_map(passed).map(|one| one.tolerance).reduce(f64::min)?;
-    let head = SideSetup { program: pairing.debug_program.clone(), ..pairing.sides[HEAD].clone() };
-    let share = (observer.library_share)(&head, &workloads).filter(|share| *share > 0.0)?;
+    let share = observer.profiler.library_share(pairing, &workloads).filter(|share| *share > 0.0)?;
     Some(format!(
         "{}: the library has {:.0} % of the workloads' CPU time, so it can become about {:.0} % slower within the tolerance",
         pairing.name,
@@ -149,45 +215,6 @@ fn pass_unmeasured(pairing: &Pairing, options: &CompareOptions<'_>, found: &mut 
         found.counts.findings.push(Finding::about(&pairing.row(benchmark.name()), VerdictEffect::Block));
         found.counts.judged += 1;
     }
-}
-
-/// Gives the error of a survey to the benchmarks that are no workloads.
-fn fail_unmeasured(
-    pairing: &Pairing,
-    error: &ComparisonError,
-    options: &CompareOptions<'_>,
-    found: &mut Findings,
-) {
-    for benchmark in pairing.benchmarks.iter().filter(|one| one.workload().is_none()) {
-        let tier = if matches!(benchmark, Benchmark::Timed { .. }) { Tier::Paired } else { Tier::Exact };
-        if options.judges(tier) {
-            found.add_failure(tier, &pairing.row(benchmark.name()), error, options.policy);
-        }
-    }
-}
-
-/// Runs the workloads once on both sides, and records those that can't run.
-fn survey(pairing: &Pairing, options: &CompareOptions<'_>, found: &mut Findings) -> Vec<Surveyed> {
-    let is_timed =
-        || pairing.workloads().iter().any(|workload| pairing.workload_cpu(workload, options).is_some());
-    let tier = match options.judges(Tier::Exact) {
-        true => Tier::Exact,
-        false if is_timed() => Tier::Paired,
-        false => return Vec::new(),
-    };
-    match options.surveys.unwrap_or(&Surveys::default()).of(pairing) {
-        Ok(surveyed) => {
-            let lacking = surveyed.iter().filter(|one| one.outcomes[HEAD] == WorkloadOutcome::Unsupported);
-            found.unsupported.extend(lacking.map(|one| pairing.row(one.workload.name())));
-            return surveyed;
-        }
-        Err(error) if error.is_unsupported() => {
-            found.lacks_workloads = true;
-            found.of_tier(tier).notes.push(OLDER_NOTE.into());
-        }
-        Err(error) => found.add_failure(tier, &pairing.row(PATHS_NAME), &error, options.policy),
-    }
-    Vec::new()
 }
 
 /// The results of all timings. Timings with equal blocks share a result.

@@ -1,8 +1,7 @@
-//! Compares rows of a scenario in virtual time that both sides have already counted. Stored results have such rows, and so has the gate,
-//! because the programs of earlier releases can only run a whole scenario.
+//! Judges the rows of a scenario in virtual time that both sides have already counted.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::PathBuf;
 
 use consensus_bench_data::exact_values::{exact_metrics, row_of};
 use consensus_bench_data::metric::{self, Key};
@@ -13,22 +12,34 @@ use consensus_bench_paired::counts::Values;
 use consensus_bench_paired::{BASE, HEAD, SideSetup};
 use consensus_bench_run::workloads::PLAIN_SEED;
 
-use crate::pairing::OTHER_HARNESS;
+use crate::benchmark::{Benchmark, CountedRows};
+use crate::pairing::{OTHER_HARNESS, Pairing};
 use crate::policy::Policy;
 use crate::report::{FindingVerdict, Tier, TierReport, VerdictEffect};
 use crate::seeds::SeededRow;
 
-/// Judges the counts of a row of each side. A side's program confirms a difference under fresh seeds, if it is at hand.
-pub fn compare_rows(
-    rows: [&Row; 2],
-    programs: [Option<&Path>; 2],
-    has_other_harness: bool,
+impl Pairing {
+    /// Creates the pairing whose only benchmark is a row of each side.
+    pub fn of_rows(counted: CountedRows) -> Pairing {
+        let sides = counted.rows.each_ref().map(|row| SideSetup {
+            program: PathBuf::new(),
+            protocol: row.protocol.clone(),
+            settings: row.settings.clone(),
+        });
+        Pairing { benchmarks: vec![Benchmark::Rows(counted.into())], ..Pairing::new(sides) }
+    }
+}
+
+/// Judges the counts of a row of each side.
+pub(crate) fn judge_rows(
+    CountedRows { rows, programs, has_other_harness }: &CountedRows,
     policy: &Policy,
 ) -> TierReport {
+    let rows = rows.each_ref();
     let setups = [BASE, HEAD].map(|side| {
         let Row { protocol, settings, .. } = rows[side];
         Some(SideSetup {
-            program: programs[side]?.into(),
+            program: programs[side].clone()?,
             protocol: protocol.clone(),
             settings: settings.clone(),
         })
@@ -38,7 +49,7 @@ pub fn compare_rows(
         setups.each_ref().map(|setup| setup.as_ref().map(CountedSide::Program)),
         policy,
     );
-    if has_other_harness { across_harnesses(report) } else { report }
+    if *has_other_harness { across_harnesses(report) } else { report }
 }
 
 /// Returns a report on rows that different harnesses have counted. Their allocated bytes include the simulator's buffers, so

@@ -11,6 +11,7 @@ use consensus_bench_run::workloads::WorkloadOutcome::{self, Failed, Measured, Un
 use consensus_bench_run::workloads::{PLAIN_SEED, Workload};
 
 use crate::benchmark::Benchmark;
+use crate::counted_rows::judge_rows;
 use crate::findings::{Findings, removal_finding, row_finding};
 use crate::pairing::{CompareOptions, Pairing};
 use crate::report::{Finding, FindingVerdict, ROW_IS_GONE, Tier, VerdictEffect, add_part, as_known};
@@ -39,6 +40,9 @@ pub(crate) fn judge(
         }
     }
     for benchmark in &pairing.benchmarks {
+        if let Benchmark::Rows(counted) = benchmark {
+            add_part(&mut found.counts, judge_rows(counted, options.policy));
+        }
         let Benchmark::Counted(plan) = benchmark else { continue };
         for pairing in
             plan.read_percent.map_or_else(|| vec![pairing.clone()], |percent| pairing.reading(percent))

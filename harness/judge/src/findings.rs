@@ -1,6 +1,6 @@
 //! The result of a comparison, and the report that it becomes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_paired::{ComparisonError, SideFailure};
 
@@ -16,6 +16,8 @@ use crate::report::{
 pub struct Findings {
     /// The findings on counts, including those that have passed.
     pub counts: TierReport,
+    /// The findings on the instructions of workloads, including those that have passed.
+    pub instructions: TierReport,
     /// The findings on timings, including those that have passed.
     pub timings: TierReport,
     /// The timings that have no verdict, because other programs used the cores.
@@ -24,6 +26,8 @@ pub struct Findings {
     pub failures: Vec<(String, ComparisonError)>,
     /// The rows that the head's protocol does not have.
     pub unsupported: Vec<String>,
+    /// The protocols that were not timed, because the change cannot reach them.
+    pub unreached: Vec<String>,
     /// Whether a program is too old to have workloads.
     pub lacks_workloads: bool,
 }
@@ -32,28 +36,35 @@ impl Default for Findings {
     fn default() -> Findings {
         Findings {
             counts: empty_report(Tier::Exact),
+            instructions: empty_report(Tier::Instructions),
             timings: empty_report(Tier::Paired),
             busy: Vec::new(),
             failures: Vec::new(),
             unsupported: Vec::new(),
+            unreached: Vec::new(),
             lacks_workloads: false,
         }
     }
 }
 
 impl Findings {
-    /// Returns the findings on timings, and then those on counts.
+    /// Returns the findings on timings, and then those on counts and instructions.
     pub fn iter(&self) -> impl Iterator<Item = &Finding> {
-        self.timings.findings.iter().chain(&self.counts.findings)
+        self.timings.findings.iter().chain(&self.counts.findings).chain(&self.instructions.findings)
     }
 
     /// Adds the findings on other rows.
     pub fn include(&mut self, other: Findings) {
         add_part(&mut self.counts, other.counts);
+        if self.instructions.status == TierStatus::Ran {
+            self.instructions.status = other.instructions.status.clone();
+        }
+        add_part(&mut self.instructions, other.instructions);
         add_part(&mut self.timings, other.timings);
         self.busy.extend(other.busy);
         self.failures.extend(other.failures);
         self.unsupported.extend(other.unsupported);
+        self.unreached.extend(other.unreached);
         self.lacks_workloads |= other.lacks_workloads;
     }
 
@@ -89,16 +100,31 @@ impl Findings {
     ) -> Report {
         let mut timings = self.tier_of_timings(policy);
         timings.fine_print.extend(describe_unsupported(&self.unsupported));
+        let unreached =
+            Vec::from_iter(self.unreached.iter().map(String::as_str).collect::<BTreeSet<_>>()).join(", ");
+        timings.notes.extend(
+            (!unreached.is_empty())
+                .then(|| format!("Not timed, because the change cannot reach them: {unreached}.")),
+        );
         let left_out = |(row, reason): &(String, String)| {
             row_finding(Tier::Paired, row, FindingVerdict::Inconclusive, reason, policy)
         };
         timings.findings.extend(not_judged.iter().map(left_out));
+        // Outside the gate, the timings stand in for instructions that can't be counted.
+        if let TierStatus::NotRun { reason, .. } | TierStatus::Failed { reason, .. } =
+            &self.instructions.status
+        {
+            timings.notes.push(reason.clone());
+        }
+        let instructions = TierReport { status: TierStatus::Ran, ..self.instructions.clone() };
+        let instructions = Some(instructions).filter(|tier| *tier != empty_report(Tier::Instructions));
+        let tiers = [self.counts.clone(), timings].into_iter().chain(instructions).collect();
         let [base, head] = sides.map(|name| SideDescription { name, commit: None });
         Report {
             scope,
             busy: self.busy.clone(),
             obstacles: self.lack_of_room().map(|reason| (Objection::NoRoom, reason)).into_iter().collect(),
-            ..Report::new(Some(base), head, vec![self.counts.clone(), timings])
+            ..Report::new(Some(base), head, tiers)
         }
     }
 
@@ -108,7 +134,11 @@ impl Findings {
     }
 
     pub(crate) fn of_tier(&mut self, tier: Tier) -> &mut TierReport {
-        if tier == Tier::Exact { &mut self.counts } else { &mut self.timings }
+        match tier {
+            Tier::Exact => &mut self.counts,
+            Tier::Instructions => &mut self.instructions,
+            _ => &mut self.timings,
+        }
     }
 
     /// Records that a row did not finish, unless it has failed in that way before.

@@ -1,23 +1,23 @@
 //! The inputs of a comparison: the sides of each protocol, and the options that all protocols share.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use consensus_bench_callgrind::has_line_tables;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_paired::counted_side::CountedSide;
 use consensus_bench_paired::request::ChildRequest;
-use consensus_bench_paired::workloads::{Surveyed, survey};
-use consensus_bench_paired::{BASE, ComparisonError, HEAD, SamplingPlan, SideSetup};
+use consensus_bench_paired::{BASE, HEAD, SamplingPlan, SideSetup};
 use consensus_bench_process::child::{QUICK, ask};
 use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::reading::{ReadMode, read_modes};
 use consensus_bench_run::suite::Registration;
-use consensus_bench_run::workloads::Workload;
-use protocol_core::{Operation, Order, locked};
+use consensus_bench_run::workloads::{PATHS, Workload};
+use protocol_core::{Operation, Order, Tunable};
 
 use crate::benchmark::{Benchmark, COMMIT, without_read_mode};
+use crate::edits::EditedFile;
 use crate::policy::{Policy, sampling_plan, time_of, tolerates_known};
 use crate::report::Tier;
 
@@ -38,8 +38,12 @@ pub struct Pairing {
     pub name: String,
     /// The base and the head.
     pub sides: [SideSetup; 2],
-    /// The head's program with its debug sections.
-    pub debug_program: PathBuf,
+    /// The programs of base and head with their debug sections.
+    pub debug_programs: [PathBuf; 2],
+    /// The files that the change edits, as far as they are known.
+    pub edits: Arc<[EditedFile]>,
+    /// The tunables of the head's protocol, if a few workloads are to be counted under other settings too.
+    pub tunables: &'static [Tunable],
     /// The head's protocol, if this process must count it because it can't be started as a child.
     pub head_here: Option<Registration>,
     /// The place of the replicas.
@@ -50,6 +54,8 @@ pub struct Pairing {
     pub read_modes: Vec<ReadMode>,
     /// Whether both sides are known to be the same, so that nothing needs to run.
     pub is_same: bool,
+    /// Whether the change may reach the protocol. One that it cannot reach is counted, but not timed.
+    pub is_reached: bool,
     /// The benchmarks.
     pub benchmarks: Vec<Benchmark>,
 }
@@ -81,7 +87,10 @@ impl Pairing {
     pub fn new(sides: [SideSetup; 2]) -> Pairing {
         Pairing {
             name: sides[HEAD].protocol.clone(),
-            debug_program: sides[HEAD].program.clone(),
+            debug_programs: sides.each_ref().map(|side| side.program.clone()),
+            edits: Arc::default(),
+            tunables: &[],
+            is_reached: true,
             head_here: None,
             host: Host::Library,
             is_gossip: false,
@@ -151,6 +160,23 @@ impl Pairing {
         self.read_modes.iter().map(in_mode).collect()
     }
 
+    /// Returns a setting as a row's name has it, and the pairing in which both sides have that setting.
+    pub(crate) fn with_setting(&self, name: &str, value: f64) -> (String, Pairing) {
+        let setting = format!("{name}={value}");
+        let mut varied = Pairing { name: format!("{}/{setting}", self.name), ..self.clone() };
+        varied.sides.iter_mut().for_each(|side| _ = side.settings.insert(name.into(), value));
+        (setting, varied)
+    }
+
+    /// Returns the sides for profiles. They have line tables only if both have them, so that both name the same functions.
+    pub fn profiled_sides(&self) -> [SideSetup; 2] {
+        let programs = match self.debug_programs.iter().all(|program| has_line_tables(program)) {
+            true => self.debug_programs.each_ref(),
+            false => self.sides.each_ref().map(|side| &side.program),
+        };
+        [BASE, HEAD].map(|side| SideSetup { program: programs[side].clone(), ..self.sides[side].clone() })
+    }
+
     /// Returns the sides for counting.
     pub fn counted_sides(&self) -> [CountedSide<'_>; 2] {
         let head = self.head_here.as_ref().map_or(CountedSide::Program(&self.sides[HEAD]), CountedSide::Here);
@@ -159,6 +185,10 @@ impl Pairing {
 
     pub(crate) fn workloads(&self) -> Vec<Workload> {
         self.benchmarks.iter().filter_map(Benchmark::workload).cloned().collect()
+    }
+
+    pub(crate) fn has_all_paths(&self) -> bool {
+        PATHS.iter().all(|path| self.benchmarks.iter().any(|one| one.name() == path.name))
     }
 
     /// Returns whether the sides are two protocols, of which either may lack a benchmark.
@@ -174,6 +204,8 @@ pub struct CompareOptions<'a> {
     pub policy: &'a Policy,
     /// The only tier that is judged, for a caller that judges counts and timings at different times.
     pub only: Option<Tier>,
+    /// Whether this call or a later one judges the timings.
+    pub is_timed_too: bool,
     /// The rules that replace those of the policy.
     pub overrides: RuleOverrides,
     /// The time for the first pass over all timings. Blocks are shortened to fit.
@@ -186,14 +218,12 @@ pub struct CompareOptions<'a> {
     pub injected_slowdown: f64,
     /// The seed of the order of processes.
     pub seed: u64,
-    /// The surveys of earlier calls.
-    pub surveys: Option<&'a Surveys>,
 }
 
 /// The rules of timings that Criterion's flags set.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct RuleOverrides {
-    /// The tolerance that replaces the policy's, and that quantities with their own have at least.
+    /// The tolerance that replaces the policy's, and that instructions and quantities with their own have at least.
     pub tolerance: Option<f64>,
     /// The significance level.
     pub significance: Option<f64>,
@@ -205,13 +235,13 @@ impl<'a> CompareOptions<'a> {
         CompareOptions {
             policy,
             only: None,
+            is_timed_too: true,
             overrides: RuleOverrides::default(),
             budget: time_of(policy),
             until: None,
             tolerates_known: tolerates_known(policy),
             injected_slowdown: 0.0,
             seed: USUAL_SEED,
-            surveys: None,
         }
     }
 
@@ -223,21 +253,12 @@ impl<'a> CompareOptions<'a> {
         plan
     }
 
+    /// Returns the first tier that is judged, which gets the notes on all.
+    pub(crate) fn first_tier(&self) -> Option<Tier> {
+        [Tier::Exact, Tier::Paired, Tier::Instructions].into_iter().find(|tier| self.judges(*tier))
+    }
+
     pub(crate) fn judges(&self, tier: Tier) -> bool {
         self.only.is_none_or(|only| only == tier) && self.policy.runs(tier)
-    }
-}
-
-/// The surveys so far, so that the tiers of a gate run each only once.
-#[derive(Default)]
-pub struct Surveys(Mutex<BTreeMap<String, Result<Vec<Surveyed>, ComparisonError>>>);
-
-impl Surveys {
-    /// Returns the survey of a pairing's workloads.
-    pub fn of(&self, pairing: &Pairing) -> Result<Vec<Surveyed>, ComparisonError> {
-        let workloads = pairing.workloads();
-        let names: Vec<&str> = workloads.iter().map(Workload::name).collect();
-        let key = format!("{:?} {names:?}", pairing.sides);
-        locked(&self.0).entry(key).or_insert_with(|| survey(pairing.counted_sides(), &workloads)).clone()
     }
 }

@@ -432,6 +432,10 @@ pub fn policy_for_proof(policy: &Policy, schedules: u64) -> Policy {
         ..policy.clone()
     };
     strict.exact.effect = VerdictEffect::Block;
+    // Instructions need valgrind, so a proof can do without them.
+    if policy.instructions.effect == VerdictEffect::Warn {
+        strict.instructions.effect = VerdictEffect::Block;
+    }
     strict.paired.effect = VerdictEffect::Block;
     for rule in strict.rules.iter_mut().filter(|rule| rule.effect == Some(VerdictEffect::Warn)) {
         rule.effect = Some(VerdictEffect::Block);

@@ -262,7 +262,11 @@ impl From<&Finding> for inner::Finding {
 fn explanation_in(reason: &str) -> Option<Explanation> {
     let (_, function) = reason.strip_prefix('+')?.split("; ").next()?.split_once(" in ")?;
     let function = function.split(" (").next().map(String::from);
-    Some(Explanation { function, causes: reason.split("; ").map(String::from).collect(), graph: None })
+    Some(Explanation {
+        function,
+        causes: reason.split("; ").map(String::from).collect(),
+        ..Explanation::default()
+    })
 }
 
 impl From<&inner::TierReport> for TierReport {

@@ -148,7 +148,7 @@ impl<'a> SeededRow<'a> {
         TierReport { judged, findings, notes, ..empty_report(self.tier) }
     }
 
-    fn finding(&self, rule: CountRule, count: JudgedCount) -> Finding {
+    pub(crate) fn finding(&self, rule: CountRule, count: JudgedCount) -> Finding {
         let ruling = self.policy.ruling(self.tier, &self.name, &count.metric);
         let effect =
             if count.verdict == FindingVerdict::Inconclusive { VerdictEffect::Warn } else { ruling.effect };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::stored::StoredWork;
-use consensus_bench_process::child::{ChildError, ask, in_forked_process};
+use consensus_bench_process::child::{ChildError, ask};
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
@@ -139,6 +139,9 @@ pub enum WorkloadsError {
     /// The program's workloads do other work than the parent's.
     #[error("it has version {WORKLOADS_VERSION} of the workloads, and not version {0}")]
     Version(u32),
+    /// A copy of the process failed.
+    #[error(transparent)]
+    Fork(#[from] std::io::Error),
 }
 
 impl WorkloadsRequest {
@@ -218,18 +221,6 @@ impl SeedsRequest {
     }
 }
 
-/// Runs each workload under each seed in a copy of this process, and returns the ids of the copies.
-pub fn run_forked(
-    protocol: &Registration,
-    workloads: &[Workload],
-    seeds: &[u64],
-) -> std::io::Result<Vec<u32>> {
-    keep_free_pages();
-    let runs = workloads.iter().flat_map(|workload| seeds.iter().map(move |&seed| (workload, seed)));
-    runs.map(|(workload, seed)| in_forked_process(|| drop(workload.run_unchecked(protocol, seed, || ()))))
-        .collect()
-}
-
 /// Returns the outcome of a first run. With `runs`, that was the warm-up, and the CPU time is the mean of so many further runs.
 /// Those have the same history, and so need no check.
 fn timed(
@@ -259,6 +250,6 @@ fn timed(
 
 /// Returns its argument. The function is never inlined, so that tools can find it by name.
 #[inline(never)]
-fn end_of_a_workload(outcome: WorkloadOutcome) -> WorkloadOutcome {
+pub(crate) fn end_of_a_workload(outcome: WorkloadOutcome) -> WorkloadOutcome {
     std::hint::black_box(outcome)
 }

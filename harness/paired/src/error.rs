@@ -90,7 +90,7 @@ impl ComparisonError {
 
     /// Returns the most important error of a round. A violation of the head comes first, and any other failure counts
     /// against the head only if the base runs.
-    pub(super) fn first_of(errors: impl IntoIterator<Item = ComparisonError>) -> Option<ComparisonError> {
+    pub fn first_of(errors: impl IntoIterator<Item = ComparisonError>) -> Option<ComparisonError> {
         errors.into_iter().min_by_key(|error| match error {
             ComparisonError::Head(SideFailure::Unsafe, _) => 0,
             ComparisonError::Head(..) => 2,

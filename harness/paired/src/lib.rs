@@ -16,6 +16,7 @@ pub mod counts;
 mod decision;
 mod duet;
 mod error;
+pub mod forked_runs;
 mod fresh_files;
 pub mod fresh_life;
 mod judge;

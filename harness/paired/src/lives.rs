@@ -5,6 +5,7 @@
 //! Memory is counted and not timed, so those two rounds decide it.
 
 use consensus_bench_data::plan::Lifespan;
+use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_load::quantity::count;
 use consensus_bench_process::child::ChildError;
 use consensus_bench_run::life::{Life, Pause};
@@ -66,12 +67,21 @@ pub(super) fn decide_all(
     files: &FreshFiles,
     plan: &SamplingPlan,
 ) -> Vec<PairedResult> {
+    let suspects = screened.iter().flatten().filter(|lives| lives.has_suspects()).count();
     on_all_cores(comparisons.len(), |index, core| match (&screened[index], comparisons[index]) {
         (Ok(lives), (spec, span)) => {
             let mut rounds = lives.rounds as u64;
+            let mut ready = Vec::new();
             lives.decide(plan, |commands| {
+                let span = Lifespan { commands: Some(commands), ..span };
+                // A comparison that has the machine to itself runs two rounds at once.
+                if ready.is_empty() && suspects == 1 && allowed_cores().len() > 1 {
+                    ready = on_all_cores(2, |more, core| {
+                        run_both_lives(spec, span, core, files, rounds + 1 + more as u64)
+                    });
+                }
                 rounds += 1;
-                run_both_lives(spec, Lifespan { commands: Some(commands), ..span }, core, files, rounds)
+                ready.pop().unwrap_or_else(|| run_both_lives(spec, span, core, files, rounds))
             })
         }
         (Err(error), _) => PairedResult { failure: Some(error.clone()), ..PairedResult::default() },

@@ -43,6 +43,9 @@ pub enum ChildRequest {
     /// Earlier versions refuse this.
     #[allow(missing_docs)]
     Forked { asked: Box<WorkloadsRequest>, seeds: Vec<u64> },
+    /// Runs workloads like `Forked` after a warm-up, each with its own settings and seed. Earlier versions refuse this.
+    #[allow(missing_docs)]
+    Warmed { runs: Vec<(WorkloadsRequest, u64)> },
     /// Profiles a metric of a workload by function. Earlier versions refuse this.
     #[allow(missing_docs)]
     WorkloadProfile { asked: Box<WorkloadsRequest>, metric: String, cpu_s: Option<f64> },

@@ -84,9 +84,11 @@ impl Surveyed {
         self.reseeded.each_ref().map(Option::is_some)
     }
 
-    /// Returns whether all counts of the two sides are equal.
+    /// Returns whether the head has all counts of the base. An earlier release may have fewer.
     pub fn is_equal(&self) -> bool {
-        self.holds_under_each_seed(|base, head| base.counts == head.counts)
+        self.holds_under_each_seed(|base, head| {
+            base.counts.iter().all(|(name, count)| head.counts.get(name) == Some(count))
+        })
     }
 
     /// Returns whether both sides have the same history, so that one seed gives them the same work.

@@ -250,6 +250,7 @@ pub fn compare_side_by_side(
         policy: &policy,
         protocols: &[],
         known,
+        change: &|_, _| Default::default(),
         budget,
         planted,
         overrides: Default::default(),

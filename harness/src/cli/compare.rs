@@ -13,7 +13,7 @@ use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::results::NO_OP;
 use consensus_bench_gate::gate::output::OutputFormat;
-use consensus_bench_gate::gate::{GateOptions, Programs};
+use consensus_bench_gate::gate::{GateOptions, Programs, change_between};
 use consensus_bench_judge::benchmark::{split_row, without_read_mode};
 use consensus_bench_judge::policy::{Policy, benchmarks_named};
 use consensus_bench_judge::report::Report;
@@ -124,7 +124,10 @@ impl Compare {
     }
 
     fn command_for_row(&self) -> String {
-        format!("cargo consensus-bench compare {} {} --scenario", as_typed(&self.a), as_typed(&self.b))
+        let policy =
+            self.judging.policy_file().map(|path| format!(" --policy {}", as_typed(&path.to_string_lossy())));
+        let [base, head] = [&self.a, &self.b].map(|operand| as_typed(operand));
+        format!("cargo consensus-bench compare {base} {head}{} --scenario", policy.unwrap_or_default())
     }
 
     /// Writes the page that has what the screen leaves out.
@@ -180,7 +183,6 @@ impl Compare {
 
     /// Returns the first given flag that does not apply to this kind of operand.
     fn inapplicable_flag(&self, kind: OperandKind) -> Option<&'static str> {
-        let format = self.judging.format;
         let mut flags = vec![
             ("network", kind == OperandKind::Run && self.chosen.network.is_some()),
             ("storage", kind == OperandKind::Run && self.chosen.storage.is_some()),
@@ -190,8 +192,6 @@ impl Compare {
         if self.a == EXACT_BASELINE {
             flags.extend(self.judging.given());
             flags.push(("scenario", !self.chosen.scenario.is_empty()));
-            flags.push(("format markdown", format == OutputFormat::Markdown));
-            flags.push(("format junit", format == OutputFormat::Junit));
         }
         flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
     }
@@ -217,6 +217,7 @@ impl Compare {
             policy,
             protocols: &protocols,
             known: &|name| Some(suite.get(name).ok()?.protocol.descriptor()),
+            change: &|base, head| change_between(suite, &store, policy, base, head),
             budget: self.chosen.budget.unwrap_or(USUAL_BUDGET),
             planted: self.plant,
             overrides: Default::default(),

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use consensus_bench_command::lists::expand_all;
 use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_judge::report::RowName;
 use consensus_bench_run::families;
 use consensus_bench_run::suite::Suite;
 
+use super::failure::Failure;
 use super::{BaselineCommand, CalibrateCommand, Subcommands};
 
 /// Normalizes the selected names. `all` alone becomes the empty list, which selects every applicable protocol, unless a
@@ -25,6 +27,19 @@ pub(super) fn normalize(command: &mut Subcommands, suite: &Suite) {
     let Some(protocols) = selected_protocols(command) else { return };
     *protocols = families::expand(suite, protocols);
     *protocols = expand_all(protocols, suite.all().iter().map(|one| one.name.as_str()));
+}
+
+/// Refuses a row with a setting in `--scenario`, which would otherwise select the row without that setting.
+pub(super) fn refuse_settings_in_rows(matches: &clap::ArgMatches) -> Result<(), Failure> {
+    let names = matches.subcommand().and_then(|(_, flags)| flags.try_get_raw("scenario").ok()?);
+    for name in names.into_iter().flatten().map(|name| RowName::from(name.to_string_lossy())) {
+        if let Some((row, setting)) = name.split_setting().filter(|_| !name.ends_with(".toml")) {
+            return Err(Failure::usage(format!(
+                "`--scenario` takes no setting: measure `{name}` with `run --scenario {row} --set {setting}`"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the rows that a name such as `cost/gossip` stands for. Any other name stands for itself.
@@ -124,6 +139,19 @@ mod tests {
         assert_eq!(run.scenario, ["a", "b"]);
         let Subcommands::Gate(gate) = parsed("c|gate|--tier|exact, safety") else { panic!() };
         assert_eq!(gate.tier, [Tier::Exact, Tier::Safety]);
+    }
+
+    #[test]
+    fn a_row_with_a_setting_is_not_taken_for_the_row_without_it() {
+        let is_refused = |words: &str| {
+            let matches = <Arguments as clap::CommandFactory>::command().get_matches_from(words.split(' '));
+            refuse_settings_in_rows(&matches).is_err()
+        };
+        assert!(
+            is_refused("c run --scenario cost,idle/a/b=8")
+                && is_refused("c compare a b --scenario idle/a/b=8")
+        );
+        assert!(!is_refused("c run --scenario idle/a") && !is_refused("c list"));
     }
 
     #[test]

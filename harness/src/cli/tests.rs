@@ -114,7 +114,7 @@ fn compare_tells_the_kind_of_its_operands() {
 fn compare_rejects_mismatched_arguments_with_one_line_errors() {
     for (words, code, expected) in [
         ("old new --network tcp", 2, "`--network` does not apply to runs and baselines"),
-        ("exact new --format junit", 2, "`--format junit` does not apply to the committed counts"),
+        ("exact new --strict", 2, "`--strict` does not apply to the committed counts"),
         ("raft pbft --protocol raft", 2, "`--protocol` does not apply to protocols"),
         ("raft PROGRAM", 2, "`/bin/sh` is an executable program, but `raft` is not"),
         ("raft latest", 5, "`raft` is a protocol, but `latest` is not"),

@@ -11,6 +11,7 @@ use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::results::Outcome as RowOutcome;
 use consensus_bench_data::row::Row;
+use consensus_bench_gate::gate::change_between;
 use consensus_bench_judge::policy::{listed_benchmarks, workspace_policy};
 use consensus_bench_judge::report::{FindingVerdict, Objection, Report as Judged};
 use consensus_bench_judge::why_not_judged;
@@ -57,6 +58,7 @@ impl Session {
     pub(crate) fn with_suite(mut self, suite: &Suite) -> Session {
         let of_suite = suite.all().iter().map(|one| (one.name.clone(), one.protocol.descriptor()));
         self.descriptors.extend(of_suite);
+        self.suite = suite.clone();
         self
     }
 
@@ -128,9 +130,11 @@ impl Session {
 
     fn run_both(&self, baseline: &NamedRuns, now: &NamedRuns) -> Result<(Outcome, Judged), Failure> {
         let protocols: Vec<&str> = self.descriptors.keys().map(String::as_str).collect();
+        let policy = &workspace_policy(&self.store, None)?.0;
         let options = RerunOptions {
             store: &self.store,
-            policy: &workspace_policy(&self.store, None)?.0,
+            policy,
+            change: &|base, head| change_between(&self.suite, &self.store, policy, base, head),
             protocols: &protocols,
             known: &|name| self.descriptors.get(name).cloned(),
             budget: if self.is_overview() { OVERVIEW_BUDGET } else { USUAL_BUDGET },

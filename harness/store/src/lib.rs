@@ -309,7 +309,10 @@ impl Store {
     fn unknown_reference(&self, reference: &str) -> StoreError {
         let ids = run_folder::list_ids(&self.home).unwrap_or_default();
         let last: Vec<&str> = ids.iter().rev().take(MAX_LISTED_RUNS).map(String::as_str).collect();
-        let runs = if last.is_empty() {
+        let runs = if ids.iter().any(|id| id == reference) {
+            "its folder has no results; if it holds a profile, `recommend` reads that without an argument"
+                .to_string()
+        } else if last.is_empty() {
             "there are no runs yet".to_string()
         } else {
             format!("last runs: {}", last.join(", "))

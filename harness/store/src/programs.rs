@@ -1,7 +1,8 @@
 //! Copies of the programs that measured baselines, so that a comparison can run the base and the head side by side.
 //!
-//! Each program is stored once for all baselines, named by a digest of its content and without debug sections. A record
-//! in the baseline's folder maps each row to its program. Committed baselines contain only numbers, and no programs.
+//! Each program is stored once for all baselines, named by a digest of its content. It keeps its line tables, so that
+//! profiles of both sides name the same functions. A record in the baseline's folder maps each row to its program.
+//! Committed baselines contain only numbers, and no programs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -156,7 +157,7 @@ impl Store {
     fn copy_program(&self, run: &Run, program: &Path) -> Result<KeptProgram, ProgramError> {
         let age = age_limit(consensus_bench_process::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
         let (digest, size_bytes) = self.add_program(program)?;
-        // Run the stored copy, so that any damage from stripping the debug sections is noticed now.
+        // Run the stored copy, so that a program that can't answer is noticed now.
         query_protocols(&self.program_path(&digest))?;
         self.expire_programs(age)?;
         let commit = run.manifest.commit.clone();
@@ -225,7 +226,7 @@ impl Store {
         remove_leftovers(&folder);
         let _held = hold(&folder);
         let aside = tempfile::Builder::new().tempfile_in(&folder).map_err(io)?.into_temp_path();
-        let (digest, size) = write_with_symbols(program, &aside)?;
+        let (digest, size) = copy_without(program, &aside, |_| None)?;
         let path = self.program_path(&digest);
         if !path.metadata().is_ok_and(|there| there.len() == size) {
             File::open(&aside).and_then(|file| file.sync_all()).map_err(io)?;
@@ -302,17 +303,22 @@ fn verify_digest(path: &Path, digest: &str) -> Result<(), ProgramError> {
 /// Copies a program without its debug sections and symbols, or unchanged if it can't be stripped. Returns the copy's
 /// digest and size.
 pub fn write_stripped(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
-    copy_stripped(program, to, Symbols::Removed)
+    copy_without(program, to, |whole| stripped(whole, Symbols::Removed))
 }
 
 /// Copies a program like [`write_stripped`], but keeps the symbols.
 pub fn write_with_symbols(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
-    copy_stripped(program, to, Symbols::Kept)
+    copy_without(program, to, |whole| stripped(whole, Symbols::Kept))
 }
 
-fn copy_stripped(program: &Path, to: &Path, symbols: Symbols) -> Result<(String, u64), ProgramError> {
+/// Copies what `strip` leaves of a program, or all of it if that returns `None`.
+fn copy_without(
+    program: &Path,
+    to: &Path,
+    strip: impl Fn(&[u8]) -> Option<Vec<u8>>,
+) -> Result<(String, u64), ProgramError> {
     let whole = fs::read(program).map_err(|source| ProgramError::Io { path: program.into(), source })?;
-    let less = stripped(&whole, symbols);
+    let less = strip(&whole);
     let written = match &less {
         Some(less) => fs::write(to, less),
         // A copy shares its blocks with the program where the file system can.

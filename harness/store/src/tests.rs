@@ -226,6 +226,8 @@ fn unknown_name_error_lists_the_known_names() {
     assert!(message.starts_with("`mian` is not a results file, run folder, baseline or run; "), "{message}");
     assert!(message.contains("baselines: main, v1.0; last runs: 20261121T114506.000Z-quick, "), "{message}");
     assert!(message.contains("T114502") && !message.contains("T114501"), "{message}");
+    let message = error(store.load("20261121T114506.000Z-quick"));
+    assert!(message.contains("has no results") && !message.contains("last runs"), "{message}");
     for name in ["", ".hidden", "a/b", "..", "latest", "a b"] {
         assert!(
             matches!(store.save_baseline(name, &files::sample_run()), Err(StoreError::BadName { .. })),

@@ -70,7 +70,7 @@ impl Change {
             Change::Compact { state_bytes } if state_bytes > MOST_STATE_BYTES => {
                 Err(ChangeError::TooLarge(state_bytes))
             }
-            Change::Compact { .. } => Ok(()),
+            Change::Compact { .. } | Change::Leave => Ok(()),
         }
     }
 }

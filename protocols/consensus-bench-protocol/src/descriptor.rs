@@ -130,8 +130,8 @@ pub struct Particulars {
     /// Whether a replica may restart without its earlier state, because the protocol guarantees no durability. An
     /// example is gossip without a log.
     pub forgets_safely: bool,
-    /// Whether heap counts are not reproducible, because the library's hash tables have a random seed or it does extra
-    /// work in debug builds.
+    /// Whether two runs of one program differ in their allocations, for example because the order of a hash table with a
+    /// random seed decides what the library does. Allocations and the held heap are then not counted.
     pub heap_varies: bool,
     /// A restriction on the cluster sizes between the smallest and the largest, or `None` if all are valid.
     pub sizes: Option<SizeRule>,

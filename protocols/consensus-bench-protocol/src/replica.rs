@@ -90,6 +90,8 @@ pub enum Change {
         /// data.
         state_bytes: u64,
     },
+    /// Asks a gossip member to tell the others that it leaves. The operator then stops it, and may restart it later.
+    Leave,
 }
 
 impl std::fmt::Display for Change {
@@ -100,6 +102,7 @@ impl std::fmt::Display for Change {
             }
             Change::Leader(next) => write!(f, "a transfer of the leadership to {next}"),
             Change::Compact { .. } => f.write_str("a compaction of its log"),
+            Change::Leave => f.write_str("its departure"),
         }
     }
 }

@@ -24,6 +24,7 @@ use crate::reads::Reads;
 use crate::responder::{MONITOR_INTERVAL, RequestTicket, Responder, has_lost_its_quorum};
 use crate::state_machine::StateMachine;
 use crate::types::{Proposal, Raft, Rpc, TypeConfig, stop_reason};
+use crate::writes::Writes;
 
 pub(crate) type Port = protocol_tokio::Port<Hosted>;
 
@@ -83,7 +84,8 @@ impl Hosted {
         changes.compact_every(StorageSpec::compaction_bytes(&setup.settings), &endpoint.tasks);
         let (commands, queue) = mpsc::unbounded_channel();
         let lease = Duration::from_millis(setup.config.election_timeout_max);
-        endpoint.spawn(write_all(raft.clone(), port.clone(), queue));
+        let writes = Writes::from_settings(&setup.settings);
+        endpoint.spawn(write_all(raft.clone(), port.clone(), writes, endpoint.clone(), queue));
         endpoint.spawn(report_views(raft.clone(), port.clone(), log.clone(), lease));
         if founds_cluster {
             let raft = raft.clone();
@@ -160,17 +162,19 @@ fn ticket(port: &Port, command: CommandId) -> RequestTicket {
 }
 
 /// Passes commands on to the library.
-async fn write_all(raft: Raft, port: Port, mut queue: mpsc::UnboundedReceiver<Vec<Command>>) {
+async fn write_all(
+    raft: Raft,
+    port: Port,
+    writes: Writes,
+    endpoint: Arc<Endpoint>,
+    mut queue: mpsc::UnboundedReceiver<Vec<Command>>,
+) {
     while let Some(commands) = queue.recv().await {
-        // Tokio would make the task yield after 128 writes, and so limit the library's batches.
-        tokio::task::unconstrained(async {
-            for command in commands {
-                let responder = Responder::from_ticket(ticket(&port, command.id()));
-                // It fails only when the library has stopped, and then the responder rejects the command.
-                raft.client_write_ff(Proposal(command), Some(responder)).await.ok();
-            }
-        })
-        .await;
+        let with_responder = |command: Command| {
+            let responder = Responder::from_ticket(ticket(&port, command.id()));
+            (Proposal(command), responder)
+        };
+        writes.submit(&raft, &endpoint.tasks, commands.into_iter().map(with_responder)).await;
     }
 }
 

@@ -24,6 +24,7 @@ mod replica;
 mod responder;
 mod state_machine;
 mod types;
+mod writes;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -33,8 +34,8 @@ use async_trait::async_trait;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use protocol_core::{
     Application, Change, Cluster, ClusterSpec, Constraint, Descriptor, Family, Floors, LaunchError,
-    LaunchSpec, Operation, Particulars, Protocol, Quorums, Replicas, Role, Seat, Settings, Simulation,
-    SimulationSpec, Situation, StorageSpec, Timing, Tunable, check_size,
+    LaunchSpec, Operation, Protocol, Quorums, Replicas, Role, Seat, Settings, Simulation, SimulationSpec,
+    Situation, StorageSpec, Timing, Tunable, check_size,
 };
 
 use network::TransportConfig;
@@ -75,6 +76,9 @@ const PRE_VOTE: Tunable = Tunable { default: 0.0, ..Timing::PRE_VOTE };
 const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", false)
     .about("1: a leader cut off from a majority stops its heartbeats, so that the others can elect a new one")
     .trades("whether a leader that has lost its quorum is replaced");
+const CLIENT_WRITE: Tunable = Tunable::flag("client_write_flag", false)
+    .about("1: each write has a task that awaits `client_write`, as in the library's examples; 0: writes have responders")
+    .trades("which of the library's calls is measured");
 
 /// Requires a heartbeat within every lease. Followers grant a leader a lease of half the longest election timeout.
 const LEASE: Constraint = Constraint {
@@ -128,10 +132,9 @@ impl Protocol for Openraft {
                 Change::LASTING_LEARNERS,
                 Application::DELAY,
                 CHECK_QUORUM,
+                CLIENT_WRITE,
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, LEASE, Timing::SPREAD_ELECTIONS],
-            // The library's assertions allocate.
-            particulars: Particulars { heap_varies: true, ..Particulars::default() },
             ..Descriptor::new("openraft", Family::Raft)
         }
     }

@@ -23,6 +23,7 @@ use crate::reads::Reads;
 use crate::responder::{MONITOR_INTERVAL, PendingRequests, fail_expired, has_lost_its_quorum};
 use crate::state_machine::StateMachine;
 use crate::types::{Raft, Rpc, stop_reason};
+use crate::writes::Writes;
 
 /// The maximum number of requests that are accepted at once.
 const MAX_ACCEPT_BATCH: usize = 1024;
@@ -207,6 +208,7 @@ impl Incarnation {
                 raft.clone(),
                 waiting.clone(),
                 context.reads.clone(),
+                Writes::from_settings(&context.settings),
                 endpoint.clone(),
                 requests,
             )))),
@@ -255,6 +257,7 @@ async fn submit_requests(
     raft: Raft,
     waiting: Arc<PendingRequests>,
     reads: Reads,
+    writes: Writes,
     endpoint: Arc<Endpoint>,
     mut queue: mpsc::UnboundedReceiver<Request>,
 ) {
@@ -270,14 +273,7 @@ async fn submit_requests(
             }
         }
         waiting.register(&mut requests, &mut proposals);
-        // Tokio would make the task yield after 128 writes, and so limit the library's batches.
-        tokio::task::unconstrained(async {
-            for (proposal, responder) in proposals.drain(..) {
-                // This fails only if the library has stopped. The responder then returns the request to the client.
-                raft.client_write_ff(proposal, Some(responder)).await.ok();
-            }
-        })
-        .await;
+        writes.submit(&raft, &endpoint.tasks, proposals.drain(..)).await;
     }
 }
 

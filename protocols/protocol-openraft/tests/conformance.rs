@@ -12,7 +12,7 @@ use protocol_core::{
 use protocol_openraft::Openraft;
 
 // Virtual time is slow for this library, and the ends of the tunables' ranges suffice to show their effects.
-protocol_conformance::crash_tolerant_log!(Openraft, quiet_settings: ["max_append_entries"], values_tried: []);
+protocol_conformance::crash_tolerant_log!(Openraft, quiet_settings: ["max_append_entries", "client_write_flag"], values_tried: []);
 
 /// The library with pre-votes, and with a leader that stops its heartbeats once it has lost its quorum.
 struct WithQuorumChecks;

@@ -10,8 +10,8 @@ mod messages;
 mod replica;
 
 use protocol_core::{
-    ClientRule, ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Order, Particulars,
-    Protocol, Replicas, Role, Timing, Tunable,
+    Change, ClientRule, ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Order,
+    Particulars, Protocol, Replicas, Role, Timing, Tunable,
 };
 
 pub use messages::GossipMessage;
@@ -55,11 +55,14 @@ impl Protocol for Plumtree {
             particulars: Particulars {
                 largest_payload_bytes: Some(MAX_PAYLOAD_BYTES),
                 forgets_safely: true,
-                heap_varies: true,
                 ..Particulars::default()
             },
             ..Descriptor::new("plumtree", Family::Gossip)
         }
+    }
+
+    fn supports(&self, change: &Change) -> bool {
+        *change == Change::Leave
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {

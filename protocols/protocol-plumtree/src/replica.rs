@@ -8,8 +8,8 @@ use iroh_gossip::proto::{
     TopicId,
 };
 use protocol_core::{
-    Application, Boot, Command, Effects, Input, Replica, ReplicaId, Settings, Slot, Time, TimerId, Timers,
-    Timing,
+    Application, Boot, Change, Command, Effects, Input, Replica, ReplicaId, Settings, Slot, Time, TimerId,
+    Timers, Timing,
 };
 use rand_gossip::rngs::StdRng;
 use rand_gossip::{RngExt, SeedableRng};
@@ -261,6 +261,12 @@ impl Replica for GossipReplica {
             }
             Input::Link { peer, up: true } => self.on_link_up(now, peer, effects),
             Input::Synced(_) | Input::Corrupt(_) | Input::Tune { .. } => {}
+        }
+    }
+
+    fn change(&mut self, now: Time, change: Change, effects: &mut Effects<Self>) {
+        if change == Change::Leave {
+            self.command(now, Order::Quit, effects);
         }
     }
 

@@ -12,8 +12,8 @@ mod replica;
 mod updates;
 
 use protocol_core::{
-    ClientRule, ClusterSpec, Constraint, Descriptor, DriverOptions, Family, Floors, LaunchError, Order,
-    Particulars, Protocol, Replicas, Role, Situation, Timing, Tunable,
+    Change, ClientRule, ClusterSpec, Constraint, Descriptor, DriverOptions, Family, Floors, LaunchError,
+    Order, Particulars, Protocol, Replicas, Role, Situation, Timing, Tunable,
 };
 
 pub use packet::Packet;
@@ -83,6 +83,10 @@ impl Protocol for Swim {
             },
             ..Descriptor::new("swim", Family::Gossip)
         }
+    }
+
+    fn supports(&self, change: &Change) -> bool {
+        *change == Change::Leave
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {

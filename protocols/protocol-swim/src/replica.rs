@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use foca::{AccumulatingRuntime, Config, Foca, OwnedNotification, PeriodicParams, PostcardCodec, Timer};
 use protocol_core::{
-    Boot, Command, Effects, Input, Replica, ReplicaId, Settings, Slot, Time, TimerId, Timers, Timing,
+    Boot, Change, Command, Effects, Input, Replica, ReplicaId, Settings, Slot, Time, TimerId, Timers, Timing,
 };
 use rand_gossip::rngs::StdRng;
 use rand_gossip::{RngExt, SeedableRng};
@@ -283,6 +283,13 @@ impl Replica for SwimReplica {
             Input::Link { peer, up: true } => self.on_link_up(peer),
             // The failure detector finds broken links without a notification.
             Input::Link { up: false, .. } | Input::Synced(_) | Input::Corrupt(_) | Input::Tune { .. } => {}
+        }
+    }
+
+    fn change(&mut self, _: Time, change: Change, _: &mut Effects<Self>) {
+        if change == Change::Leave {
+            // This can fail only if the member's own identity can't be encoded.
+            self.node.leave_cluster(&mut self.runtime).ok();
         }
     }
 

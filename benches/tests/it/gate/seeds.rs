@@ -128,5 +128,6 @@ fn callgrind_counts_a_workload_in_a_process_of_its_own() {
     let report =
         judge_built(&consensus_bench_suite::suite(), &(&store).into(), &options, &programs, |_| ()).unwrap();
     // The closed loop has three counts, and the workload one.
-    assert_eq!((report.tiers[0].judged, &report.tiers[0].findings[..]), (4, &[][..]));
+    let verdicts: Vec<_> = report.tiers[0].findings.iter().map(|one| (&*one.row, one.verdict)).collect();
+    assert_eq!((report.tiers[0].judged, &verdicts[..]), (4, &[("mine/raft-rs", FindingVerdict::Passed)][..]));
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, Key, Quantity, TOTAL_CPU_NS};
+use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, Key, Quantity, TOTAL_CPU_NS, TOTAL_INSTRUCTIONS};
 use consensus_bench_data::text::{did_you_mean, offer};
 use consensus_bench_run::suite::LIST_COMMAND;
 use consensus_bench_run::workloads::COUNTS;
@@ -103,11 +103,13 @@ pub fn notes_on_rules(
                 && has_row
                 && has_quantity
         };
-        if matches!(rule.tier, Some(Tier::Safety | Tier::Instructions | Tier::Targets)) {
-            of_gate.push(number.to_string());
-        } else if !known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric))
-            && !benchmarks.iter().any(may_be_counted)
+        let is_known = known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
+        // Only the gate counts the instructions of a closed loop.
+        if matches!(rule.tier, Some(Tier::Safety | Tier::Targets))
+            || rule.tier == Some(Tier::Instructions) && !is_known
         {
+            of_gate.push(number.to_string());
+        } else if !is_known && !benchmarks.iter().any(may_be_counted) {
             let offer = rule.offer(known.iter().map(|(_, row, metric)| (row.as_str(), metric.as_str())));
             notes.push(format!("policy: rule {number} matches no count or timing{offer}"));
         }
@@ -181,9 +183,10 @@ pub fn metric_names(benchmarks: &[Benchmark], protocols: &[&str]) -> Vec<(Tier, 
             }
             Benchmark::Workload(_) => {
                 metrics.push((Tier::Paired, TOTAL_CPU_NS.to_string()));
+                metrics.push((Tier::Instructions, TOTAL_INSTRUCTIONS.to_string()));
                 metrics.extend(COUNTS.map(|key| (Tier::Exact, key.to_string())));
             }
-            Benchmark::Counted(_) => {}
+            Benchmark::Counted(_) | Benchmark::Rows(_) => {}
         }
         for (tier, metric) in metrics {
             names.extend(
@@ -223,7 +226,7 @@ mod tests {
                 "`low_load` in [exact] runs in real time",
             ),
             ("scenario = 'cost'\n[exact]\nseeded_scenarios = ['wan']", "count `seeded_scenarios`"),
-            ("tier = 'instructions'", "only the gate runs the tier of rule 1"),
+            ("tier = 'instructions'\nmetric = 'estimated_cycles'", "only the gate runs the tier of rule 1"),
         ] {
             assert!(notes(rule).contains(end), "{rule}: {}", notes(rule));
         }

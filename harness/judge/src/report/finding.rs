@@ -76,10 +76,23 @@ pub enum Topic {
 pub struct Explanation {
     /// The bare name of the function that is to blame, if one was found.
     pub function: Option<String>,
+    /// The bare names of further functions that share the loss.
+    pub others: Vec<String>,
     /// A line for each function that has grown, with that function first.
     pub causes: Vec<String>,
     /// The differential flame graph as SVG, if both sides have reported their stacks.
     pub graph: Option<String>,
+    /// The change of the library's own part of the cost, if that is known.
+    pub library: Option<LibraryChange>,
+}
+
+/// The change of the library's own instructions. It never blocks, because a deployment pays the whole cost.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct LibraryChange {
+    /// The relative change.
+    pub relative: f64,
+    /// Whether a summary shows it although the whole cost is within its tolerance.
+    pub is_notable: bool,
 }
 
 /// A schedule of faults under which a protocol fails.
@@ -183,6 +196,11 @@ impl Finding {
             && self.better != Better::Neither
             && worsening_of(self) > Some(0.0);
         self.verdict == FindingVerdict::Regressed || is_declared
+    }
+
+    /// Returns whether the whole cost has passed, and the library's own change is worth showing even so.
+    pub fn shows_library(&self) -> bool {
+        self.explanation.library.is_some_and(|library| library.is_notable)
     }
 
     /// Leaves the decision on this finding to the reviewer.

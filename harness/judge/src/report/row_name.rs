@@ -34,9 +34,24 @@ impl RowName {
         self.0.splitn(3, '/').nth(2)
     }
 
+    /// Returns the name without its setting, and that setting, such as `batch_commands=8`. Returns `None` if it has none.
+    pub fn split_setting(&self) -> Option<(&str, &str)> {
+        let setting = self.detail().filter(|detail| detail.contains('=') && !detail.starts_with("seed="))?;
+        Some((&self.0[..self.0.len() - setting.len() - 1], setting))
+    }
+
     /// Returns the protocol with its mode of reads and the detail.
     pub fn without_benchmark(&self) -> &str {
         self.0.split_once('/').map_or("", |(_, rest)| rest)
+    }
+
+    /// Returns [`without_benchmark`](Self::without_benchmark), but without a seed or a setting.
+    pub fn subject(&self) -> &str {
+        let whole = self.without_benchmark();
+        whole
+            .split_once('/')
+            .filter(|(_, detail)| detail.contains('='))
+            .map_or(whole, |(protocol, _)| protocol)
     }
 
     /// Returns the benchmark with the mode of reads and the detail.
@@ -89,6 +104,8 @@ mod tests {
             [row.without_benchmark(), &row.without_protocol()],
             ["a:lease/seed=2", "reads:lease/seed=2"]
         );
+        assert_eq!(row.split_setting(), None);
+        assert_eq!(RowName::from("idle/a/b_flag=1").split_setting(), Some(("idle/a", "b_flag=1")));
         let bare = RowName::from("instructions");
         assert_eq!((bare.protocol(), bare.without_protocol().as_str()), ("", "instructions"));
     }

@@ -113,9 +113,12 @@ pub fn empty_report(tier: Tier) -> TierReport {
     }
 }
 
-/// Returns the report without the findings that have passed. Of counts, those are too many to list.
+/// Returns the report without the findings that have passed, unless they have the library's own change. Of counts, those are too
+/// many to list.
 pub fn without_passed(mut report: TierReport) -> TierReport {
-    report.findings.retain(|finding| finding.verdict != FindingVerdict::Passed);
+    report
+        .findings
+        .retain(|finding| finding.verdict != FindingVerdict::Passed || finding.explanation.library.is_some());
     report
 }
 

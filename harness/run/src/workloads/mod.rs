@@ -36,7 +36,7 @@ use crate::run::virtual_time::meter::{Budget, Exceeded, Spent, clock_ns, with_me
 use crate::run::{Limits, RunError, StopReason, isolated};
 use crate::settle::job_of;
 use crate::suite::Registration;
-pub use paths::{CodePath, FAILOVER, IDLE, PATHS, SMALL_WRITES};
+pub use paths::{CodePath, FAILOVER, IDLE, OF_SETTINGS, PATHS, SMALL_WRITES};
 pub use row::protocol_of;
 
 /// The version of the list. It must rise with every change to a path's script, because only programs of the same

@@ -9,8 +9,9 @@ use protocol_core::{Change, Family, Order};
 
 use super::script::{Played, Script, Site};
 use super::situations::{
-    BURST, STATE_BYTES, absence, attack, attack_of, catch_up, election, failover, follower_reads, hand_over,
-    idle, loss, member_change, refused, rejoin, restart, snapshot, steady, wide_area,
+    BURST, STATE_BYTES, absence, attack, attack_of, catch_up, dead_member, election, failover,
+    follower_reads, follower_writes, hand_over, idle, leave, long_idle, loss, member_change, refused, rejoin,
+    restart, snapshot, steady, wide_area,
 };
 use super::sized::{self, Dimension, Sizes};
 use crate::control::{can_change_members, can_move_leader};
@@ -25,6 +26,17 @@ pub const FAILOVER: &str = "failover";
 pub const SMALL_WRITES: &str = "small_writes";
 /// The name of the path without load.
 pub const IDLE: &str = "idle";
+/// The paths that a comparison also tries under each other setting of a protocol.
+pub const OF_SETTINGS: [&str; 8] = [
+    SMALL_WRITES,
+    "follower_writes",
+    "quorum_reads",
+    "election",
+    "catch_up",
+    "snapshot",
+    "member_change",
+    "rejoin",
+];
 
 const DATA_CENTRE: Site = Site { topology: "lan", flush: Duration::from_micros(100) };
 /// Three continents, with flushes that are slow enough to show beside a round trip.
@@ -72,7 +84,7 @@ const fn path(
 }
 
 /// All paths. docs/reference/workloads.md describes them.
-pub static PATHS: [CodePath; 32] = [
+pub static PATHS: [CodePath; 36] = [
     path(SMALL_WRITES, "bursts of small writes", writes_only, |script| steady(script, 32, BURST)),
     path(
         "large_commands",
@@ -210,6 +222,31 @@ pub static PATHS: [CodePath; 32] = [
         sized::large_cluster,
     )
     .with(sized::REPLICAS),
+    path(
+        "follower_writes",
+        "writes that are sent to a follower",
+        |job| has_lasting_leader(job) && writes_only(job),
+        follower_writes,
+    ),
+    CodePath {
+        replicas: 5,
+        ..path(
+            "dead_member",
+            "a dead member is removed under load",
+            |job| can_change_members(&*job.protocol),
+            dead_member,
+        )
+    },
+    CodePath { replicas: 8, ..path("long_idle", "gossip without load for 150 s", is_gossip, long_idle) },
+    CodePath {
+        replicas: 8,
+        ..path(
+            "leave",
+            "a gossip member leaves, and returns",
+            |job| job.protocol.supports(&Change::Leave),
+            leave,
+        )
+    },
 ];
 
 impl CodePath {

@@ -272,8 +272,12 @@ impl Script {
             self.send(1);
             return Ok(false);
         }
-        require(self.clients.send_to(reader, self.clients.now(), NEVER), "clients cannot ask a follower")?;
-        Ok(true)
+        self.send_to(reader).map(|()| true)
+    }
+
+    /// Sends the next request to this replica first.
+    pub(super) fn send_to(&mut self, first: ReplicaId) -> Played {
+        require(self.clients.send_to(first, self.clients.now(), NEVER), "clients cannot ask a follower")
     }
 
     /// Lets virtual time pass.
@@ -370,9 +374,16 @@ impl Script {
     ) -> Played {
         self.wait(failure, |script| {
             let is_done = is_done(script);
-            script.send(usize::from(!is_done && script.clients.open() == 0));
+            if !is_done {
+                script.keep_one_open();
+            }
             Ok(is_done)
         })
+    }
+
+    /// Sends a request unless one is open.
+    pub(super) fn keep_one_open(&mut self) {
+        self.send(usize::from(self.clients.open() == 0));
     }
 
     /// Lets time pass until `is_done`, or fails with `failure`.

@@ -60,9 +60,31 @@ pub(super) fn follower_reads(script: &mut Script) -> Played {
     })
 }
 
-pub(super) fn idle(script: &mut Script) -> Played {
+/// Sends writes to a follower, which forwards them to the leader or redirects their clients.
+pub(super) fn follower_writes(script: &mut Script) -> Played {
+    script.commit(1, BURST)?;
+    let follower = script.follower();
     script.measure(|script| {
-        script.pass(Duration::from_secs(20));
+        for _ in 0..32 {
+            (0..16).try_for_each(|_| script.send_to(follower))?;
+            script.drain()?;
+        }
+        require(script.acknowledged > 0, "no request was acknowledged")
+    })
+}
+
+pub(super) fn idle(script: &mut Script) -> Played {
+    idle_for(script, Duration::from_secs(20))
+}
+
+/// Idles for long enough that rare timers expire twice, such as the minute after which HyParView shuffles its views.
+pub(super) fn long_idle(script: &mut Script) -> Played {
+    idle_for(script, Duration::from_secs(150))
+}
+
+fn idle_for(script: &mut Script, time: Duration) -> Played {
+    script.measure(|script| {
+        script.pass(time);
         Ok(())
     })?;
     // Idle replicas must stay ready.
@@ -188,16 +210,41 @@ pub(super) fn member_change(script: &mut Script) -> Played {
     })
 }
 
+/// Removes a follower that has crashed with requests on their way to it, and serves requests meanwhile and afterwards.
+pub(super) fn dead_member(script: &mut Script) -> Played {
+    script.commit(1, BURST)?;
+    let all = script.replicas();
+    script.measure(|script| {
+        for _ in 0..4 {
+            let dead = script.follower();
+            script.inject(Fault::Crash(dead))?;
+            script.commit(1, BURST)?;
+            let living = all.iter().copied().filter(|&id| id != dead).collect();
+            script.wait("the dead member was not removed", |script| {
+                // A removal that blocks the leader shows in the response time of this request.
+                script.keep_one_open();
+                ask_for_members(script, &living)
+            })?;
+            light_load(script, 8)?;
+            script.inject(Fault::Restart(dead))?;
+            set_members(script, &all)?;
+        }
+        Ok(())
+    })
+}
+
 /// Asks the leader for these members until it has them.
 fn set_members(script: &mut Script, wanted: &Members) -> Played {
-    let replicas = script.replicas().len();
-    script.wait("the members did not change", |script| {
-        let Ok(leader) = script.leader() else { return Ok(false) };
-        if wanted.contains(&leader) && script.standing(leader).has_members(wanted, replicas) {
-            return Ok(true);
-        }
-        script.change(leader, Change::Members(wanted.clone())).map(|()| false)
-    })
+    script.wait("the members did not change", |script| ask_for_members(script, wanted))
+}
+
+/// Returns whether the leader has these members, and otherwise asks it for them.
+fn ask_for_members(script: &mut Script, wanted: &Members) -> Result<bool, RunError> {
+    let Ok(leader) = script.leader() else { return Ok(false) };
+    if wanted.contains(&leader) && script.standing(leader).has_members(wanted, script.replicas().len()) {
+        return Ok(true);
+    }
+    script.change(leader, Change::Members(wanted.clone())).map(|()| false)
 }
 
 pub(super) fn loss(script: &mut Script) -> Played {
@@ -289,14 +336,33 @@ pub(super) fn rejoin(script: &mut Script) -> Played {
         for _ in 0..2 {
             script.inject(Fault::Crash(member))?;
             script.pass(Duration::from_secs(5));
-            script.inject(Fault::Restart(member))?;
-            let has_update = |script: &Script| script.observe().replicas[member.index()].delivered > 0;
-            script.wait_under_load("no update reached the member that returned", has_update)?;
-            script.drain()?;
+            return_to_gossip(script, member)?;
         }
         Ok(())
     })?;
     script.time_detection(member)
+}
+
+/// Lets a member of a gossip cluster say that it leaves, stop, and return.
+pub(super) fn leave(script: &mut Script) -> Played {
+    let member = script.follower();
+    script.measure(|script| {
+        for _ in 0..4 {
+            script.change(member, Change::Leave)?;
+            script.pass(Duration::from_millis(10));
+            script.inject(Fault::Crash(member))?;
+            script.pass(Duration::from_secs(1));
+            return_to_gossip(script, member)?;
+        }
+        Ok(())
+    })
+}
+
+fn return_to_gossip(script: &mut Script, member: ReplicaId) -> Played {
+    script.inject(Fault::Restart(member))?;
+    let has_update = |script: &Script| script.observe().replicas[member.index()].delivered > 0;
+    script.wait_under_load("no update reached the member that returned", has_update)?;
+    script.drain()
 }
 
 /// Has the leader hand over to a follower while requests are open, several times.

@@ -7,13 +7,14 @@ use consensus_bench_data::metric::Key;
 use consensus_bench_data::plan::{Plans, Work};
 use consensus_bench_data::results::Better;
 use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_gate::gate::count_named;
 use consensus_bench_gate::gate::output::OutputFormat;
-use consensus_bench_gate::gate::{ReferenceSource, UnitAndDirection, count_named, judge_values};
+use consensus_bench_judge::committed::{ReferenceSource, UnitAndDirection, judge_values};
 use consensus_bench_judge::policy::{Policy, workspace_policy};
 use consensus_bench_judge::report::{
     Objection, Report, Scope, SideDescription, Tier, TierReport, VerdictEffect, empty_report, worsening_of,
 };
-use consensus_bench_process::output::{note, say};
+use consensus_bench_process::output::note;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
@@ -43,16 +44,18 @@ impl Compare {
             demands: self.judging.demands(self.fail_on_regression),
             ..report_of(&comparison, &recorded, &policy)
         };
-        match self.judging.format {
-            OutputFormat::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),
-            _ => say!("{}\n\n{comparison}", screen(&report)),
-        }
+        let printed = match self.judging.format {
+            OutputFormat::Json => Some(serde_json::to_string_pretty(&comparison)?),
+            OutputFormat::Text => Some(format!("{}\n\n{comparison}", screen(&report))),
+            OutputFormat::Markdown | OutputFormat::Junit => None,
+        };
+        let code = self.judging.show(&report, printed);
         if comparison.compared == 0 && !comparison.rows_new.is_empty() {
             note!(
                 "to commit a scenario's counts, add it to `scenarios` in [exact] of ci/policy.toml, and run `baseline exact`"
             );
         }
-        Ok(report.exit_code())
+        Ok(code)
     }
 }
 

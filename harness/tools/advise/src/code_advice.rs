@@ -136,14 +136,14 @@ pub(crate) fn of_profiles(profiles: &[ReadProfile]) -> Vec<Recommendation> {
     found.sort_by(|a, b| promise_of(&b.0).total_cmp(&promise_of(&a.0)));
     found.sort_by_key(|(place, read)| read.is_of_adapter(place));
     let mut named = BTreeSet::new();
-    found.retain(|(place, _)| named.insert((place.file.clone(), place.name.clone())));
+    found.retain(|(place, _)| named.insert(function_of(place)));
     // Blocks that the library frees at once are the cost that is most often needless, so they get the last place.
     let hottest =
         found.iter().take(MAX_FUNCTIONS - 1).filter(|(place, read)| !read.is_of_adapter(place)).count();
     let temporary = most_temporary(profiles)
-        .filter(|(place, _)| found[..hottest].iter().all(|(hot, _)| hot.place() != place.place()));
+        .filter(|(place, _)| found[..hottest].iter().all(|(hot, _)| function_of(hot) != function_of(place)));
     if let Some((place, read)) = temporary {
-        found.retain(|(hot, _)| hot.place() != place.place());
+        found.retain(|(hot, _)| function_of(hot) != function_of(place));
         found.insert(hottest, (place.clone(), read));
     }
     let (first, others) = found.split_at(found.len().min(MAX_FUNCTIONS));
@@ -167,9 +167,15 @@ pub(crate) fn of_profiles(profiles: &[ReadProfile]) -> Vec<Recommendation> {
         }
         advice.push(one);
     }
+    let mut named: BTreeSet<_> = first.iter().chain(dominant).map(|(place, _)| function_of(place)).collect();
+    let excess = profiles.iter().flat_map(|read| advise_on_excess(&read.profile, &read.places, &read.source));
+    advice.extend(excess.filter(|(place, _)| named.insert(function_of(place))).map(|(_, one)| one));
     advice
-        .extend(profiles.iter().flat_map(|read| advise_on_excess(&read.profile, &read.places, &read.source)));
-    advice
+}
+
+/// Returns the file and the name of the function that a place lies in. One function may have places with several lines.
+fn function_of(place: &CodePlace) -> (String, String) {
+    (place.file.clone(), place.name.clone())
 }
 
 /// Returns the library's function with the most temporary blocks over all profiles, and the profile in which it has most.
@@ -216,7 +222,7 @@ fn advise_on_excess<'a>(
     profile: &'a Attribution,
     places: &'a FunctionCosts,
     source: &'a str,
-) -> impl Iterator<Item = Recommendation> + 'a {
+) -> impl Iterator<Item = (&'a CodePlace, Recommendation)> + 'a {
     let phases = || profile.waits.iter().flat_map(|waits| &waits.phases);
     let flushing: f64 = phases().filter(|phase| phase.phase == "fsync").map(|phase| phase.share).sum();
     let own = places.all.map_or(0.0, |all| all.share.value);
@@ -244,10 +250,8 @@ fn advise_on_excess<'a>(
             source: source.into(),
         };
         let action = format!("check which of its {name} the protocol needs");
-        (impact >= WORTH_A_LOOK).then(|| Recommendation {
-            confidence: Confidence::Medium,
-            ..new_recommendation(place, profile, rule, impact, reason, action, vec![evidence])
-        })
+        let one = new_recommendation(place, profile, rule, impact, reason, action, vec![evidence]);
+        (impact >= WORTH_A_LOOK).then_some((place, Recommendation { confidence: Confidence::Medium, ..one }))
     })
 }
 

@@ -15,6 +15,7 @@ mod unbuilt;
 
 use std::collections::BTreeSet;
 
+use consensus_bench_compare::view::Value;
 use consensus_bench_compare::{
     Comparison, JudgedComparison, common_rows, compare_rows_to_rerun, name_of, row_of,
 };
@@ -25,8 +26,8 @@ use consensus_bench_data::task::TaskDifference;
 use consensus_bench_judge::benchmark::Benchmark;
 use consensus_bench_judge::policy::{listed_benchmarks, notes_on_rules};
 use consensus_bench_judge::report::{FindingVerdict, same_program_finding};
-use consensus_bench_judge::{CompareOptions, Observer, compare};
-use consensus_bench_profile::{find_causes, library_share};
+use consensus_bench_judge::{CompareOptions, Observer, Pairing, Surveys, compare};
+use consensus_bench_profile::Profiles;
 
 pub use options::{OVERVIEW_BUDGET, RerunOptions, Selection, USUAL_BUDGET, Wanted};
 pub use origins::note_on_changes;
@@ -34,8 +35,8 @@ pub use outcome::Outcome;
 pub use sides::{RecordedSide, has_seeds, reason_unusable};
 use subjects::Subjects;
 
-/// Compares two sides, and runs both interleaved if their programs are available. `say` is called beforehand with the
-/// expected duration, and `progress` with the current step. An interrupt ends the comparison early with the results so
+/// Compares two sides, and runs both interleaved if their programs are available. `say` is called with the
+/// expected duration and with each loss that is confirmed early, and `progress` with the current step. An interrupt ends the comparison early with the results so
 /// far.
 pub fn compare_recorded(
     sides: [RecordedSide<'_>; 2],
@@ -68,6 +69,18 @@ pub fn compare_recorded(
         comparison.only_in_b.push(lacking.clone());
     }
     let mut counted: BTreeSet<String> = comparison.rows.iter().map(|row| row.name.clone()).collect();
+    for (name, _) in
+        subjects.stored_names.iter().zip(&subjects.pairings).filter(|(_, pairing)| !pairing.is_same)
+    {
+        name.iter().for_each(|name| _ = counted.remove(name));
+    }
+    let stored: Vec<_> = of_both
+        .iter()
+        .filter(|(name, base, _)| base.row.plan.work.is_virtual() && counted.contains(name))
+        .collect();
+    let of_stored =
+        stored.iter().map(|(_, base, head)| counts::pair_stored(sides, [*base, *head], options.store));
+    let pairings: Vec<Pairing> = subjects.pairings.iter().cloned().chain(of_stored).collect();
     let mut outcome = without_findings(sides, comparison);
     subjects.not_run.drain(..).for_each(|row| outcome.add_not_run(row));
 
@@ -77,29 +90,26 @@ pub fn compare_recorded(
         injected_slowdown: options.planted.unwrap_or_default(),
         ..CompareOptions::new(options.policy)
     };
-    let found = compare(
-        &subjects.pairings,
+    let mut found = compare(
+        &pairings,
         &rules,
+        &Surveys::default(),
         Observer {
             announce: &say,
             progress: &progress,
-            explain: &find_causes,
-            library_share: &library_share,
+            confirmed: &|tier, finding| say(&Value { tier, finding }.announcement()),
+            profiler: &Profiles,
         },
     );
-    for ((found, name), pairing) in found.into_iter().zip(&subjects.stored_names).zip(&subjects.pairings) {
-        outcome.add(name.as_deref(), found);
-        if let Some(name) = name.as_ref().filter(|_| !pairing.is_same) {
-            counted.remove(name);
-        }
-    }
+    let of_stored = found.split_off(subjects.pairings.len());
+    found
+        .into_iter()
+        .zip(&subjects.stored_names)
+        .for_each(|(found, name)| outcome.add(name.as_deref(), found));
     let mut compared: Vec<Benchmark> =
         subjects.pairings.iter().flat_map(|one| one.benchmarks.clone()).collect();
-    for (name, base, head) in
-        of_both.iter().filter(|(name, base, _)| base.row.plan.work.is_virtual() && counted.contains(name))
-    {
-        progress(&format!("counts of {name}"));
-        outcome.add_counts(name, counts::judge_stored(sides, [*base, *head], options));
+    for ((name, _, head), found) in stored.into_iter().zip(of_stored) {
+        outcome.add_counts(name, found);
         compared.push(Benchmark::of(head.row.plan.clone()));
     }
     outcome.notes.append(&mut subjects.notes);
@@ -125,6 +135,7 @@ pub fn compare_recorded(
             && is_from_elsewhere
             && !can_rerun(of_base, of_head)
     });
+    outcome.no_room = subjects.no_room.take();
     outcome.is_incomplete = is_foreign
         || !subjects.lacking.is_empty()
         || subjects.lacks_program

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_data::row::Row;
-use consensus_bench_judge::RuleOverrides;
 use consensus_bench_judge::benchmark::Benchmark;
 use consensus_bench_judge::policy::Policy;
+use consensus_bench_judge::{KnownChange, RuleOverrides};
 use consensus_bench_store::Store;
 use protocol_core::Descriptor;
 
@@ -25,6 +25,8 @@ pub struct RerunOptions<'a> {
     pub protocols: &'a [&'a str],
     /// A function that returns a protocol's descriptor, or `None` for an unknown protocol.
     pub known: &'a dyn Fn(&str) -> Option<Descriptor>,
+    /// A function that returns what the sources show of the change from a commit to another, or without one to the working tree.
+    pub change: &'a dyn Fn(&str, Option<&str>) -> KnownChange,
     /// The time budget for the first pass over all comparisons. Nothing runs if it is zero.
     pub budget: Duration,
     /// The extra CPU time per commit that a study injects into the head to test detection, or `None` outside

@@ -29,6 +29,14 @@ fn origin_of(run: &Run) -> [(&'static str, Option<String>); 6] {
     ]
 }
 
+/// Returns whether two runs differ at most in their commit, as far as their programs are concerned.
+pub(super) fn are_built_alike(base: &Run, head: &Run) -> bool {
+    base.build.is_some()
+        && base.build == head.build
+        && base.manifest.machine.rustc == head.manifest.machine.rustc
+        && base.manifest.harness_version == head.manifest.harness_version
+}
+
 /// Returns a note on the settings and cargo features that differ between the rows of the sides.
 fn note_on_rows([base, head]: [&NamedRuns; 2]) -> Option<String> {
     let mut pairs: Vec<_> =

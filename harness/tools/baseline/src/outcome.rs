@@ -25,6 +25,8 @@ pub struct Outcome {
     pub(crate) notes: Vec<String>,
     /// Whether the base lacks something that it should have.
     pub(crate) is_incomplete: bool,
+    /// The cause and the remedy, if the disk had no room for a program.
+    pub(crate) no_room: Option<String>,
     /// Whether the head's program may be older than its sources.
     pub(crate) may_miss_change: bool,
     /// The stored rows of the head that have served nothing, which is worse however its program performs now.
@@ -44,6 +46,7 @@ impl Outcome {
             row_names: BTreeMap::new(),
             notes: Vec::new(),
             is_incomplete: false,
+            no_room: None,
             may_miss_change: false,
         }
     }
@@ -83,6 +86,9 @@ impl Outcome {
 
     /// Returns the objection if a regression could have been missed. A damaged baseline never passes.
     fn lack_of_verdict(&self) -> Option<(Objection, String)> {
+        if let Some(reason) = &self.no_room {
+            return Some((Objection::NoRoom, reason.clone()));
+        }
         let JudgedComparison { comparison, side_by_side } = &self.judged;
         let open = rows_not_compared(&self.judged);
         let stored = comparison.rows.iter().flat_map(|row| &row.metrics).map(|metric| metric.verdict);

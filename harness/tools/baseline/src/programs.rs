@@ -2,8 +2,10 @@
 //! because even the length of a path can change the memory layout.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_paired::ComparisonError;
 use consensus_bench_store::{ProgramError, Store, are_stripped_identical, write_with_symbols};
 use tempfile::TempDir;
 
@@ -27,7 +29,8 @@ impl<'a> PreparedPrograms<'a> {
             return Ok(ready.clone());
         }
         let path = self.next_path()?;
-        write_with_symbols(program, &path)?;
+        // A partial copy would leave no room for the report.
+        write_with_symbols(program, &path).inspect_err(|_| _ = std::fs::remove_file(&path))?;
         self.ready.insert(program.into(), path.clone());
         Ok(path)
     }
@@ -50,5 +53,26 @@ impl<'a> PreparedPrograms<'a> {
         );
         let name = format!("{:03}", self.ready.len());
         Ok(folder.path().join(name).with_extension(std::env::consts::EXE_EXTENSION))
+    }
+}
+
+/// Returns the cause and the remedy if a program could not be prepared because the disk is full.
+pub(super) fn lack_of_room(error: &ProgramError, home: &Path) -> Option<String> {
+    let ProgramError::Io { source, .. } = error else { return None };
+    matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+        .then(|| ComparisonError::NoRoom(format!("{}: {source}", home.display())).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_is_told_from_a_missing_program() {
+        let reason = |kind: ErrorKind| {
+            lack_of_room(&ProgramError::Io { path: "000".into(), source: kind.into() }, Path::new("home"))
+        };
+        assert!(reason(ErrorKind::StorageFull).unwrap().contains("make room"));
+        assert_eq!(reason(ErrorKind::NotFound), None);
     }
 }

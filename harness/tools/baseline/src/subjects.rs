@@ -1,24 +1,26 @@
 //! Turns stored rows and wanted benchmarks into the pairings of a comparison.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_compare::{Comparison, RanRow, common_rows, describe_changes, name_of};
 use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_data::row::{Features, Row, RowOfRun, Run};
 use consensus_bench_data::summary::{OUTAGE, is_durable};
 use consensus_bench_judge::benchmark::{Benchmark, is_standard, without_read_mode};
-use consensus_bench_judge::{Host, Pairing, why_not_judged};
+use consensus_bench_judge::{Host, KnownChange, Pairing, why_not_judged};
 use consensus_bench_paired::{BASE, HEAD, SideSetup};
 use consensus_bench_run::place::are_servers;
 use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::workloads::Workload;
-use consensus_bench_store::ProgramError;
+use consensus_bench_store::{ProgramError, features_of};
 use protocol_core::Family;
 
 use crate::options::{RerunOptions, Wanted};
+use crate::origins::are_built_alike;
 use crate::outcome::not_run;
-use crate::programs::PreparedPrograms;
+use crate::programs::{PreparedPrograms, lack_of_room};
 use crate::sides::{RecordedSide, current_program};
 use crate::unbuilt::SourceChange;
 
@@ -33,6 +35,9 @@ pub(crate) struct Subjects<'a> {
     /// The benchmarks of every comparison.
     listed: Vec<Benchmark>,
     programs: PreparedPrograms<'a>,
+    /// The changes so far, by the base's commit.
+    changes: BTreeMap<String, KnownChange>,
+    own_features: OnceCell<Option<Features>>,
     pub(crate) pairings: Vec<Pairing>,
     /// The name of the stored row that each pairing judges, if it judges one.
     pub(crate) stored_names: Vec<Option<String>>,
@@ -40,6 +45,8 @@ pub(crate) struct Subjects<'a> {
     /// The protocols of which a side has no row, each with the name of that side.
     pub(crate) lacking: Vec<(&'a str, String)>,
     pub(crate) lacks_program: bool,
+    /// The cause and the remedy, if the disk had no room for a program.
+    pub(crate) no_room: Option<String>,
     pub(crate) notes: Vec<String>,
 }
 
@@ -54,11 +61,14 @@ impl<'a> Subjects<'a> {
             options,
             listed,
             programs: PreparedPrograms::new(options.store),
+            changes: BTreeMap::new(),
+            own_features: OnceCell::new(),
             pairings: Vec::new(),
             stored_names: Vec::new(),
             not_run: Vec::new(),
             lacking: Vec::new(),
             lacks_program: false,
+            no_room: None,
             notes: Vec::new(),
         }
     }
@@ -210,7 +220,8 @@ impl<'a> Subjects<'a> {
             (Err(error), _) => return self.add_lost(&protocol, error),
         };
         self.note_borrowed_settings(of_base.row, &pairing);
-        let usual_head = SideSetup { program: pairing.debug_program.clone(), ..pairing.sides[HEAD].clone() };
+        let usual_head =
+            SideSetup { program: pairing.debug_programs[HEAD].clone(), ..pairing.sides[HEAD].clone() };
         for benchmark in std::mem::take(&mut pairing.benchmarks) {
             let own = self.sides.map(|side| side.own_row(store, &protocol, benchmark.name()));
             if own.iter().all(Option::is_none) {
@@ -267,6 +278,10 @@ impl<'a> Subjects<'a> {
     }
 
     fn add_lost(&mut self, name: &str, LostProgram { side, error }: LostProgram) {
+        if let Some(reason) = lack_of_room(&error, &self.options.store.home) {
+            self.no_room = Some(reason);
+            return self.not_run.push(not_run(name, "the disk is full".into(), false));
+        }
         self.lacks_program |= matches!(error, ProgramError::NeverKept);
         let is_lost = error.is_of_a_kept_program()
             || matches!(error, ProgramError::Io { .. } | ProgramError::NoStage { .. });
@@ -286,11 +301,12 @@ impl<'a> Subjects<'a> {
         let lost = |side| move |error| LostProgram { side, error };
         let mut base = self.sides[BASE].setup_of(self.options.store, of_base).map_err(lost("base"))?;
         let mut head = head.map_err(lost("head"))?;
-        let debug_program = head.program.clone();
+        let debug_programs = [&base, &head].map(|side| side.program.clone());
         base.program = self.programs.prepare(&base.program).map_err(lost("base"))?;
         head.program = self.programs.prepare(&head.program).map_err(lost("head"))?;
         let known = (self.options.known)(&base.protocol);
         let read_modes = known.as_ref().map(read_modes).unwrap_or_default();
+        let tunables = known.as_ref().map(|known| known.tunables).unwrap_or_default();
         let host = match known {
             Some(known) if are_servers(&known) => Host::Servers,
             _ if of_base.row.plan.placement.place.is_some() => Host::Processes,
@@ -301,7 +317,53 @@ impl<'a> Subjects<'a> {
             host != Host::Servers && self.options.planted.is_none() && base.settings == head.settings;
         let is_same = may_be_same && self.programs.are_identical(&base.program, &head.program);
         let is_gossip = of_base.row.family == Family::Gossip.name();
-        Ok(Pairing { debug_program, host, is_gossip, read_modes, is_same, ..Pairing::new([base, head]) })
+        let KnownChange { unreached, edits } =
+            if is_same { KnownChange::default() } else { self.change(of_base) };
+        let is_reached = !(may_be_same && host == Host::Library && unreached.contains(&base.protocol));
+        let pairing = Pairing::new([base, head]);
+        Ok(Pairing {
+            debug_programs,
+            edits,
+            tunables,
+            host,
+            is_gossip,
+            read_modes,
+            is_same,
+            is_reached,
+            ..pairing
+        })
+    }
+
+    /// Returns what the sources show of the change from a row's program to the head's.
+    fn change(&mut self, of_base: RowOfRun<'_>) -> KnownChange {
+        let head = self.sides[HEAD];
+        // Uncommitted changes are not recorded.
+        let commit_of = |run: &Run| run.manifest.commit.clone().filter(|commit| !commit.ends_with('+'));
+        let (Some(base), [run]) = (commit_of(of_base.run), &head.recorded.runs[..]) else {
+            return KnownChange::default();
+        };
+        let (commit, features) = match (head.reference, commit_of(run)) {
+            (None, _) => {
+                (None, self.own_features.get_or_init(|| features_of(&current_program().ok()?)).as_ref())
+            }
+            (Some(_), commit @ Some(_)) => (commit, run.rows.first().and_then(|row| row.features.as_ref())),
+            (Some(_), None) => return KnownChange::default(),
+        };
+        let is_built_alike = are_built_alike(of_base.run, run)
+            && of_base
+                .row
+                .features
+                .as_ref()
+                .zip(features)
+                .is_some_and(|(base, head)| base.changes_in(head).is_empty());
+        let known = self
+            .changes
+            .entry(base)
+            .or_insert_with_key(|base| (self.options.change)(base, commit.as_deref()));
+        KnownChange {
+            unreached: if is_built_alike { known.unreached.clone() } else { Vec::new() },
+            edits: known.edits.clone(),
+        }
     }
 }
 

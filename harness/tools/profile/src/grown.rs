@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use consensus_bench_judge::Explanation;
+use consensus_bench_judge::{EditedFile, Explanation};
 use serde::{Deserialize, Serialize};
 
+use crate::edited::{has_function, without_type};
 use crate::flame_graph::{Labels, difference_graph};
 use crate::outline::Outline;
 use crate::owners::OwnedStacks;
@@ -41,6 +42,13 @@ pub struct FunctionSamples {
 }
 
 impl FunctionSamples {
+    /// Returns the samples with only the edited functions, for which all their callees then count.
+    fn of_edited(&self, edits: &[EditedFile]) -> FunctionSamples {
+        let mut edited = FunctionSamples { outline: String::new(), ..self.clone() };
+        edited.within.retain(|name, _| edits.iter().any(|file| has_function(file, without_package(name))));
+        edited
+    }
+
     /// Returns the samples of a function without those of its callees.
     fn own_of(&self, function: &str) -> u64 {
         let name = without_type(without_package(function));
@@ -59,9 +67,15 @@ pub(super) fn outline_of(stacks: &[Stack]) -> String {
 pub(super) fn explain(
     sides: [&FunctionSamples; 2],
     totals: [f64; 2],
+    edits: &[EditedFile],
     amount: impl Fn(f64) -> String,
 ) -> Explanation {
-    let mut grown = grown_functions(sides, totals);
+    let edited = sides.map(|side| side.of_edited(edits));
+    let mut grown =
+        certain_growth(sides, totals, &[[0, 1].map(|side| Costs::within(&edited[side], totals[side]))]);
+    if grown.is_empty() {
+        grown = grown_functions(sides, totals);
+    }
     // A function whose growth exceeds what the earlier ones leave unexplained is their caller.
     let mut left = MAX_EXPLAINED * (totals[1] - totals[0]);
     grown.retain(|(_, added)| {
@@ -71,11 +85,13 @@ pub(super) fn explain(
     });
     Explanation {
         function: grown.first().map(|(function, _)| without_package(function).into()),
+        others: grown.iter().skip(1).map(|(function, _)| without_package(function).into()).collect(),
         causes: grown
             .into_iter()
             .map(|(function, added)| format!("+{} in {function}", amount(added)))
             .collect(),
         graph: draw_growth(sides, totals),
+        library: None,
     }
 }
 
@@ -95,10 +111,6 @@ fn draw_growth(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Option<String>
 /// Returns the functions that explain the growth of a cost, each with its part of it. `totals` is the whole cost on each
 /// side. Functions of the code under test are preferred over all others.
 fn grown_functions(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Vec<(String, f64)> {
-    let whole = totals[1] - totals[0];
-    if whole <= 0.0 || sides[0].all == 0 && totals[0] > 0.0 {
-        return Vec::new();
-    }
     let own = [0, 1].map(|side| Costs::own(sides[side], totals[side]));
     let within = [0, 1].map(|side| Costs::within(sides[side], totals[side]));
     let views = if sides.iter().any(|side| side.within.is_empty() && side.all > 0) {
@@ -106,8 +118,21 @@ fn grown_functions(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Vec<(Strin
     } else {
         vec![within, own]
     };
+    certain_growth(sides, totals, &views)
+}
+
+/// Returns the functions that explain the growth in the first view of base and head in which any does.
+fn certain_growth(
+    sides: [&FunctionSamples; 2],
+    totals: [f64; 2],
+    views: &[[Costs<'_>; 2]],
+) -> Vec<(String, f64)> {
+    let whole = totals[1] - totals[0];
+    if whole <= 0.0 || sides[0].all == 0 && totals[0] > 0.0 {
+        return Vec::new();
+    }
     let losses: Vec<Excess<'_>> = views.iter().flat_map(|[base, head]| base.excesses_over(head)).collect();
-    for [base, head] in &views {
+    for [base, head] in views {
         let mut grown = head.excesses_over(base);
         grown.retain(|one| EXPLAINING_RATIO.contains(&(one.cost / whole)));
         let may_have_moved =
@@ -202,11 +227,6 @@ pub(super) fn without_package(function: &str) -> &str {
     }
 }
 
-/// Returns `step` for `Raft::step`.
-fn without_type(function: &str) -> &str {
-    function.rsplit("::").next().unwrap_or(function)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -245,7 +265,24 @@ mod tests {
         let head = FunctionSamples { within, ..samples(&[("raft/src/reads.rs: check", 980)]) };
         let grown = grown_functions([&base, &head], [1_000.0, 50_000.0]);
         assert_eq!(grown.iter().map(|(name, _)| name).collect::<Vec<_>>(), ["check", "ask", "read"]);
-        assert_eq!(explain([&base, &head], [1_000.0, 50_000.0], |_| "all".into()).causes, ["+all in check"]);
+        assert_eq!(
+            explain([&base, &head], [1_000.0, 50_000.0], &[], |_| "all".into()).causes,
+            ["+all in check"]
+        );
+    }
+
+    #[test]
+    fn an_edited_function_is_named_in_place_of_the_callee_that_it_calls_more_often() {
+        let within = |functions| FunctionSamples { within: samples(functions).functions, ..samples(&[]) };
+        let base = within(&[("Log::append (raft)", 300), ("term (raft)", 20)]);
+        let head = within(&[("Log::append (raft)", 500), ("term (raft)", 300)]);
+        let functions =
+            vec![consensus_bench_judge::EditedFunction { name: "Log::append".into(), lines: None }];
+        let [path, package, in_package, before] = Default::default();
+        let edits = [EditedFile { path, package, in_package, before, functions }];
+        let named =
+            |edits| explain([&base, &head], [1_000.0, 1_400.0], edits, |_| String::new()).function.unwrap();
+        assert_eq!([named(&[]), named(&edits)], ["term", "Log::append"]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::{NO_LINE_TABLES, Owner, Owners, Sampling};
 const SAMPLED: Duration = Duration::from_millis(400);
 
 /// Has a program sample these workloads, and returns its library's share. Returns `None` if the program can't tell.
-pub fn library_share(side: &SideSetup, workloads: &[Workload]) -> Option<f64> {
+pub(crate) fn library_share(side: &SideSetup, workloads: &[Workload]) -> Option<f64> {
     let request = ChildRequest::Owners(Box::new(WorkloadsRequest::new(side, workloads)));
     ask::<Option<Owners>>(&side.program, &request, SURVEY_TIMEOUT).ok()??.share(Owner::Library)
 }

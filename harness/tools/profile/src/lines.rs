@@ -31,6 +31,11 @@ impl SampledLines {
 }
 
 impl SourceCache {
+    /// Makes the cache take this text for a file, which has been edited since the program was built.
+    pub(super) fn assume(&self, file: &str, text: &str) {
+        self.0.borrow_mut().entry(file.into()).or_insert_with(|| text.lines().map(String::from).collect());
+    }
+
     /// Completes a function's name from its source, because line tables give a method neither its type nor its module.
     /// The body of an `async fn` or an async block, which the compiler calls `{async_fn#0}` or `{async_block#0}`, gets
     /// the name of its function.

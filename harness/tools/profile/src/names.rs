@@ -1,21 +1,4 @@
-//! Reads the names of functions, and shortens them for display.
-
-use std::path::Path;
-
-use object::{Object, ObjectSymbol, SymbolKind};
-
-/// Returns the demangled names of a program's functions, or `None` if it is no ELF file. Functions that share their
-/// code with another are left out.
-pub fn function_symbols(program: &Path) -> Option<Vec<String>> {
-    let bytes = std::fs::read(program).ok()?;
-    let file = object::read::elf::ElfFile64::<object::Endianness>::parse(&*bytes).ok()?;
-    let functions = file.symbols().filter(|symbol| symbol.kind() == SymbolKind::Text);
-    let mut all: Vec<_> =
-        functions.filter_map(|symbol| Some((symbol.address(), symbol.name_bytes().ok()?))).collect();
-    all.sort_unstable();
-    let alone = all.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() == 1);
-    Some(alone.map(|same| format!("{:#}", backtrace::SymbolName::new(same[0].1))).collect())
-}
+//! Shortens the names of functions for display.
 
 /// Returns a function's name without its module path and generics.
 /// `<raft::raft::Raft<T> as raft::Step>::step::{{closure}}` becomes `Raft::step`, and the inlined

@@ -15,8 +15,9 @@ use super::Frame;
 const STANDARD_CRATES: [&str; 3] = ["alloc", "core", "std"];
 
 /// The packages whose folder has a different name, by the end of the folder's path.
-const PACKAGES_BY_FOLDER: [(&str, &str); 31] = [
+const PACKAGES_BY_FOLDER: [(&str, &str); 32] = [
     ("/harness", "consensus-bench"),
+    ("/harness/callgrind", "consensus-bench-callgrind"),
     ("/harness/command", "consensus-bench-command"),
     ("/harness/data", "consensus-bench-data"),
     ("/harness/features", "consensus-bench-features"),

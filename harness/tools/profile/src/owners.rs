@@ -10,6 +10,7 @@ use crate::attribution::package_name;
 use crate::authors::is_benchmark_package;
 use crate::places::is_harness;
 use crate::rules::kind_of;
+use crate::sampling::is_lost;
 use crate::work::{is_derived_method, is_encoder};
 use crate::{EditablePackages, Frame, Origin, Stack, WorkCategory};
 
@@ -92,24 +93,28 @@ impl<'a> OwnedStacks<'a> {
         self.by_frame.get(frame).copied()
     }
 
+    /// Returns whether a function is of the library or the adapter.
+    pub(crate) fn is_authors(&self, frame: &Frame) -> bool {
+        self.owner(frame).is_some_and(|owner| owner != Owner::Harness)
+    }
+
     pub(crate) fn owner_of_stack(&self, stack: &Stack) -> Owner {
         self.responsible(&stack.frames).and_then(|frame| self.owner(frame)).unwrap_or(Owner::Harness)
     }
 
     /// Returns the function of the library or the adapter for which these frames work, or `None` if they work for the harness.
     pub(crate) fn responsible<'f>(&self, frames: &'f [Frame]) -> Option<&'f Frame> {
-        let is_authors = |frame: &Frame| self.owner(frame).is_some_and(|owner| owner != Owner::Harness);
         let inner = frames.iter().take_while(|frame| {
             self.owner(frame) != Some(Owner::Harness) || !is_harness(frame, Origin::of(frame))
         });
-        let mut authors = inner.filter(|frame| is_authors(frame) && !is_derived_method(frame));
+        let mut authors = inner.filter(|frame| self.is_authors(frame) && !is_derived_method(frame));
         authors.clone().find(|frame| !is_encoder(frame)).or_else(|| authors.next())
     }
 
     pub(crate) fn owners(&self) -> Owners {
         let adapters = self.frames_of(Owner::Adapter).map(|frame| package_name(Origin::of(frame))).collect();
         let mut samples = BTreeMap::new();
-        for stack in self.stacks {
+        for stack in self.stacks.iter().filter(|stack| !is_lost(stack)) {
             *samples.entry(self.owner_of_stack(stack)).or_default() += stack.samples;
         }
         Owners { samples, adapters }

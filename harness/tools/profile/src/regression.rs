@@ -1,12 +1,12 @@
 //! Finds the causes of a regression. For CPU time, both programs profile themselves under the same load, and the
 //! functions that grew by more than the sampling error are named. For a pause, the head profiles that moment of its
-//! life. Stored programs have no debug sections, so their inlined functions are attributed to the callers.
+//! life.
 
 use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::plan::Lifespan;
-use consensus_bench_judge::{Explanation, Regression};
+use consensus_bench_judge::{Explanation, Pairing, Regression};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::quantity::{count, in_unit};
 use consensus_bench_paired::fresh_life::request_life;
@@ -23,10 +23,11 @@ use crate::culprits::inclusive_samples;
 use crate::grown::{FunctionSamples, explain, outline_of, without_package};
 use crate::sampling::ThreadSampling;
 use crate::take::{stacks_of, take_profile};
-use crate::workloads::causes_in_workload;
+use crate::workloads::{causes_in_workload, sample_sides, seconds_to_sample};
 
 /// The seconds for which each side samples. The kernel often allows only 250 samples a second.
-const PROFILE_S: f64 = 4.0;
+const MIN_PROFILE_S: f64 = 1.5;
+const MAX_PROFILE_S: f64 = 4.0;
 
 /// Profiles the load of a block in this process.
 pub fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Result<FunctionSamples, RunError> {
@@ -48,42 +49,37 @@ pub fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Result<Fun
 }
 
 /// Returns the causes of a regression.
-pub fn find_causes(regression: Regression<'_>) -> Explanation {
+pub(crate) fn find_causes(pairing: &Pairing, regression: Regression<'_>) -> Option<Explanation> {
     match regression {
-        Regression::Timing { spec, quantity, result, debug_program } => {
-            causes_of_timing(spec, quantity, result, debug_program)
-        }
-        Regression::Count { sides, workload, key, values } => {
-            causes_in_workload(sides, workload, key, values)
-        }
+        Regression::Timing { spec, quantity, result } => causes_of_timing(pairing, spec, quantity, result),
+        Regression::Count { workload, key, values } => causes_in_workload(pairing, workload, key, values),
     }
-    .unwrap_or_default()
 }
 
 fn causes_of_timing(
+    pairing: &Pairing,
     spec: &PairedComparison,
     quantity: &BlockQuantity,
     result: &PairedResult,
-    debug_program: &Path,
 ) -> Option<Explanation> {
     if let (Some(workload), Some(judged), Some(&(base, _))) =
         (spec.workload(), result.metrics.get(quantity.metric), result.medians.get(quantity.metric))
     {
         let values = [base, base * (1.0 + judged.shift.relative)];
-        return causes_in_workload([&spec.base, &spec.head], &workload, quantity.metric, values);
+        return causes_in_workload(pairing, &workload, quantity.metric, values);
     }
     match (spec.load, &result.head_life) {
         (ComparisonLoad::Life(span), Some((life, Some(pause))))
             if quantity.metric == BlockQuantity::PAUSE.metric =>
         {
-            Some(explain_pause(pause, spec, span, life, debug_program))
+            Some(explain_pause(pause, spec, span, life, &pairing.debug_programs[HEAD]))
         }
         (ComparisonLoad::Life(span), Some((life, _)))
             if quantity.metric == BlockQuantity::AGED_CPU.metric =>
         {
-            grown_with_age(spec, span, life)
+            grown_with_age(pairing, spec, span, life)
         }
-        _ if quantity.metric == BlockQuantity::CPU.metric => grown_in_blocks(spec, result),
+        _ if quantity.metric == BlockQuantity::CPU.metric => grown_in_blocks(pairing, spec, result),
         _ => None,
     }
 }
@@ -119,11 +115,16 @@ fn explain_pause(
     Explanation {
         function: function.map(|function| without_package(&function).into()),
         causes: vec![cause],
-        graph: None,
+        ..Explanation::default()
     }
 }
 
-fn grown_with_age(spec: &PairedComparison, span: Lifespan, life: &Life) -> Option<Explanation> {
+fn grown_with_age(
+    pairing: &Pairing,
+    spec: &PairedComparison,
+    span: Lifespan,
+    life: &Life,
+) -> Option<Explanation> {
     let aged = life.old_age()?;
     let commands = (life.slice_commands * aged.len() as u64) as f64;
     let sample = |setup: &SideSetup| {
@@ -136,32 +137,32 @@ fn grown_with_age(spec: &PairedComparison, span: Lifespan, life: &Life) -> Optio
         Some((FunctionSamples { all: lived.samples, within: lived.within, ..FunctionSamples::default() }, ns))
     };
     // Run the sides one after the other, because these samples follow the wall clock.
-    let (base, base_ns) = sample(&spec.base)?;
-    let (head, head_ns) = sample(&spec.head)?;
-    Some(explain([&base, &head], [base_ns, head_ns], per_commit))
+    let sides = pairing.profiled_sides();
+    let (base, base_ns) = sample(&sides[BASE])?;
+    let (head, head_ns) = sample(&sides[HEAD])?;
+    Some(explain([&base, &head], [base_ns, head_ns], &pairing.edits, per_commit))
 }
 
 /// Returns the functions that grew, or `None` if a side can't profile itself.
-fn grown_in_blocks(spec: &PairedComparison, result: &PairedResult) -> Option<Explanation> {
+fn grown_in_blocks(pairing: &Pairing, spec: &PairedComparison, result: &PairedResult) -> Option<Explanation> {
     let (base, _) = *result.medians.get(BlockQuantity::CPU.metric)?;
     let cpu_ns = [base, base * (1.0 + result.metrics.get(BlockQuantity::CPU.metric)?.shift.relative)];
+    let seconds = seconds_to_sample(cpu_ns)
+        .map_or(MAX_PROFILE_S, |seconds| seconds.clamp(MIN_PROFILE_S, MAX_PROFILE_S));
     let loads = match spec.load {
-        ComparisonLoad::Timed(load) => vec![BlockLoad::new(load, 0, PROFILE_S)],
+        ComparisonLoad::Timed(load) => vec![BlockLoad::new(load, 0, seconds)],
         // Earlier versions know only the second load.
         ComparisonLoad::Saturated(clients) => {
             vec![BlockLoad::Saturated { clients, commits: 0 }, BlockLoad::Closed { clients, commits: 0 }]
         }
         ComparisonLoad::Life(_) | ComparisonLoad::Fixed(..) | ComparisonLoad::Workload { .. } => return None,
     };
-    let sample = |side| {
-        let setup = if side == HEAD { &spec.head } else { &spec.base };
-        let part = |&load| ChildRequest::Profile {
-            block: Box::new(spec.block_request(setup, load)),
-            seconds: PROFILE_S,
-        };
+    let sample = |setup: &SideSetup| {
+        let part =
+            |&load| ChildRequest::Profile { block: Box::new(spec.block_request(setup, load)), seconds };
         loads
             .iter()
             .find_map(|load| ask::<FunctionSamples>(&setup.program, &part(load), ROW_BLOCK_TIMEOUT).ok())
     };
-    Some(explain([&sample(BASE)?, &sample(HEAD)?], cpu_ns, per_commit))
+    Some(explain(sample_sides(pairing, sample)?.each_ref(), cpu_ns, &pairing.edits, per_commit))
 }

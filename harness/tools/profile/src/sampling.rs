@@ -6,7 +6,6 @@
 
 mod causes;
 mod encoding;
-mod messages;
 mod pprof_ticks;
 mod tick;
 mod ticks;
@@ -23,8 +22,8 @@ use consensus_bench_data::threshold::run_delay_warning;
 use consensus_bench_run::measured_part;
 use tick::Tick;
 pub(crate) use tick::samples_taken;
-use ticks::Ticks;
-pub(crate) use ticks::{THREAD_TICKS_PER_S, tick_this_thread};
+pub(crate) use ticks::tick_this_thread;
+use ticks::{THREAD_TICKS_PER_S, Ticks};
 
 use super::lines::SourceCache;
 use super::{Frame, Origin, SampledLines, Stack};
@@ -272,10 +271,14 @@ fn is_profiler(frame: &Frame) -> bool {
 /// Reports the share of the samples that have no stack, if it is at least 1 %.
 fn loss_warning(stacks: &[Stack]) -> Option<String> {
     let all: u64 = stacks.iter().map(|stack| stack.samples).sum();
-    let lost =
-        stacks.iter().find(|stack| stack.frames.first().is_some_and(|frame| frame.function == LOST))?;
+    let lost = stacks.iter().find(|stack| is_lost(stack))?;
     let percent = 100 * lost.samples / all;
-    (percent > 0).then(|| format!("pprof lost {percent} % of the samples, in copies, allocations and system calls whose callers are unknown"))
+    (percent > 0).then(|| format!("pprof lost {percent} % of the samples, in copies, allocations and system calls whose callers are unknown; the owners' shares are those of the other samples"))
+}
+
+/// Returns whether a stack stands for the samples that pprof has lost.
+pub(crate) fn is_lost(stack: &Stack) -> bool {
+    stack.frames.first().is_some_and(|frame| frame.function == LOST)
 }
 
 /// Reports a build without line tables. Inlined functions then have no names, and their work is attributed to their
@@ -306,9 +309,8 @@ mod tests {
     use std::hint::black_box;
     use std::process::Command;
 
-    use prost::Message;
+    use pprof::protos::{Message, Profile};
 
-    use super::messages::Profile;
     use super::*;
 
     /// The function that the profiler has to find. It spins until its thread has used this much CPU time.

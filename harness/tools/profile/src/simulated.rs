@@ -12,11 +12,12 @@ use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::run::{RunError, isolated};
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::{CodePath, Costs, PLAIN_SEED, Workload, WorkloadOutcome, protocol_of};
+use protocol_core::patient;
 
-use crate::sampling::{ShortLived, THREAD_TICKS_PER_S, tick_this_thread};
+use crate::sampling::{ShortLived, samples_taken, tick_this_thread};
 use crate::{Causes, LoadRecord, LocatableSamples, ProfileError, Sampling, SeenCauses, ValueWithInterval};
 
-/// A profile is extended until it has this many samples, or has taken `LONGEST_EXTENSION` more.
+/// A profile is extended until it has this many samples, or has taken `LONGEST_EXTENSION` more on an idle machine.
 const WANTED_SAMPLES: f64 = 600.0;
 const LONGEST_EXTENSION: Duration = Duration::from_secs(15);
 /// The CPU time for which a workload is timed without the sampler, after its first run.
@@ -57,7 +58,8 @@ pub(crate) fn sample(job: &Job, time: Duration) -> Result<(LocatableSamples, Loa
     for _ in 0..TIMED_NS / fastest.whole_ns.max(1) {
         fastest.cpu_ns = fastest.cpu_ns.min(costs_of(workload.measure(&protocol))?.cpu_ns);
     }
-    let enough = Enough { samples: WANTED_SAMPLES, shortest: time, longest: time + LONGEST_EXTENSION };
+    let longest = time + patient(LONGEST_EXTENSION);
+    let enough = Enough { samples: WANTED_SAMPLES, shortest: time, longest };
     let (sampled, runs) = sample_workload(&workload, &protocol, enough)?;
     let cpu_ns = (fastest.commits >= MIN_COMMITS).then(|| fastest.cpu_ns as f64 / fastest.commits as f64);
     Ok((sampled, record_of(runs * fastest.commits, cpu_ns)))
@@ -103,11 +105,11 @@ pub(crate) fn sample_workload(
 ) -> Result<(LocatableSamples, u64), ProfileError> {
     let sampling = Sampling::start_for_threads()?;
     let started = Instant::now();
-    let mut samples = 0.0;
+    let earlier_samples = samples_taken();
     let mut runs = 0;
     loop {
-        let costs = costs_of(workload.run_unchecked(protocol, PLAIN_SEED, tick_this_thread))?;
-        samples += costs.cpu_ns as f64 / 1e9 * f64::from(THREAD_TICKS_PER_S);
+        costs_of(workload.run_unchecked(protocol, PLAIN_SEED, tick_this_thread))?;
+        let samples = (samples_taken() - earlier_samples) as f64;
         runs += 1;
         let length = if samples < enough.samples { enough.longest } else { enough.shortest };
         if started.elapsed() >= length || interrupt::requested() {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_judge::Explanation;
+use consensus_bench_judge::{Explanation, Pairing};
 use consensus_bench_load::quantity::{count, in_unit};
-use consensus_bench_paired::SideSetup;
 use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
 use consensus_bench_paired::workloads::SURVEY_TIMEOUT;
+use consensus_bench_paired::{BASE, HEAD, SideSetup, run_concurrently};
 use consensus_bench_process::child::ask;
 use consensus_bench_process::output::note;
 use consensus_bench_run::resources::keep_free_pages;
@@ -43,7 +43,7 @@ const EVENTS: [(&Key, CountedEvent); 4] = [
 /// Explains why a workload's metric grew from the base's value to the head's. Returns `None` if the metric has no events
 /// to sample, or a side can't profile itself.
 pub(crate) fn causes_in_workload(
-    sides: [&SideSetup; 2],
+    pairing: &Pairing,
     workload: &Workload,
     key: &Key,
     values: [f64; 2],
@@ -51,22 +51,33 @@ pub(crate) fn causes_in_workload(
     if !has_causes(key) {
         return None;
     }
-    let [before, after] = values;
-    let cpu_s = (after > before).then(|| SAMPLED_GROWTH_S * after / (after - before));
+    let cpu_s = seconds_to_sample(values);
     let sample = |side: &SideSetup| {
         let asked = Box::new(WorkloadsRequest::new(side, std::slice::from_ref(workload)));
         let request = ChildRequest::WorkloadProfile { asked, metric: key.to_string(), cpu_s };
         ask::<FunctionSamples>(&side.program, &request, SURVEY_TIMEOUT).ok()
     };
-    let (base, head) = std::thread::scope(|scope| {
-        let base = scope.spawn(|| sample(sides[0]));
-        let head = sample(sides[1]);
-        (base.join().ok().flatten(), head)
-    });
-    Some(explain([&base?, &head?], values, |added| match key.quantity().unit {
-        "1" => count(added),
-        unit => in_unit(added, unit),
+    Some(explain(sample_sides(pairing, sample)?.each_ref(), values, &pairing.edits, |added| {
+        match key.quantity().unit {
+            "1" => count(added),
+            unit => in_unit(added, unit),
+        }
     }))
+}
+
+/// Returns the CPU time in which a growth from the base's value to the head's gets enough samples.
+pub(crate) fn seconds_to_sample([before, after]: [f64; 2]) -> Option<f64> {
+    (after > before).then(|| SAMPLED_GROWTH_S * after / (after - before))
+}
+
+/// Has both sides of a pairing sample themselves at once.
+pub(crate) fn sample_sides(
+    pairing: &Pairing,
+    sample: impl Fn(&SideSetup) -> Option<FunctionSamples> + Sync,
+) -> Option<[FunctionSamples; 2]> {
+    let sides = pairing.profiled_sides();
+    let samples = run_concurrently(None, &[BASE, HEAD], |side| sample(&sides[side]));
+    samples.into_iter().collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
 /// Returns whether functions can be named for a workload's metric.

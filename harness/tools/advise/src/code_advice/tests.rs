@@ -190,6 +190,27 @@ fn the_library_comes_first_and_each_function_once() {
 }
 
 #[test]
+fn a_hotspot_gets_no_second_item_for_its_temporary_blocks_or_its_messages() {
+    let causes =
+        [CountedEvent::Allocations, CountedEvent::Messages].map(|of| (of, ValueWithInterval::exactly(9.0)));
+    let hot = CodePlace { causes: causes.into(), ..place("send", 0.3, &[]) };
+    let functions = vec![hot.clone(), CodePlace { line: Some(4), ..hot.clone() }];
+    let read = ReadProfile {
+        profile: profile(),
+        temporary: [(functions[1].place(), 9.0)].into(),
+        places: FunctionCosts {
+            functions,
+            all: Some(hot.alone),
+            over_floor: [(CountedEvent::Messages, 9.0)].into(),
+            ..FunctionCosts::default()
+        },
+        owners: Owners::default(),
+        source: String::new(),
+    };
+    assert_eq!(of_profiles(&[read]).len(), 1);
+}
+
+#[test]
 fn a_cheap_function_that_frees_its_own_blocks_gets_the_last_place() {
     let function = |line: u32, share: f64| CodePlace {
         line: Some(line),

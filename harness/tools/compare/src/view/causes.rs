@@ -1,10 +1,12 @@
 //! Gives each cause once. The losses that profiles blame on one function are one cause. Values without a function are listed
 //! apart from those, and failures are joined only if they have the same reason.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_judge::report::{Excuse, Finding, FindingVerdict, Report, Tier, Topic, size_of_change};
+use consensus_bench_judge::report::{
+    Excuse, Explanation, Finding, FindingVerdict, Report, Tier, Topic, size_of_change,
+};
 use consensus_bench_table::distinct;
 use consensus_bench_table::quantity::counted;
 
@@ -34,8 +36,10 @@ pub struct Cause<'a> {
 /// The property that the findings of one cause share.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Common<'a> {
-    /// The protocol and the function that a profile blames.
-    Function(&'a str, &'a str),
+    /// The protocol, the function that a profile blames, and whether the cost has risen.
+    Function(&'a str, &'a str, bool),
+    /// The protocol whose library has changed within the tolerance, and whether it does more work.
+    Library(&'a str, bool),
     /// The protocol, the verdict and the excuse of changed costs without a function.
     Direction(&'a str, String, Option<&'a Excuse>),
     /// The protocol, the verdict and the excuse of failing schedules.
@@ -45,10 +49,18 @@ enum Common<'a> {
 }
 
 impl<'a> Common<'a> {
-    fn of(value: &Value<'a>) -> Common<'a> {
-        let Finding { row, explanation, excuse, schedule, .. } = value.finding;
-        match &explanation.function {
-            Some(function) if is_change(value) => Common::Function(row.protocol(), function),
+    /// Returns the property of a value that is blamed on `function`.
+    fn of(value: &Value<'a>, function: Option<&'a str>) -> Common<'a> {
+        let Finding { row, excuse, schedule, .. } = value.finding;
+        match function {
+            Some(function) if is_change(value) || value.finding.shows_library() => {
+                let has_risen =
+                    if is_change(value) { value.finding.is_loss() } else { does_more(value.finding) };
+                Common::Function(row.protocol(), function, has_risen)
+            }
+            None if value.finding.shows_library() => {
+                Common::Library(row.protocol(), does_more(value.finding))
+            }
             _ if is_change(value) => Common::Direction(row.protocol(), value.verdict_text(), excuse.as_ref()),
             _ if schedule.is_some() => {
                 Common::Schedules(row.protocol(), value.verdict_text(), excuse.as_ref())
@@ -63,26 +75,45 @@ pub(super) fn is_change(value: &Value<'_>) -> bool {
     value.is_cost() && (value.finding.is_loss() || value.finding.verdict == FindingVerdict::Improved)
 }
 
+fn does_more(finding: &Finding) -> bool {
+    finding.explanation.library.is_some_and(|library| library.relative > 0.0)
+}
+
+/// Returns the word for the direction in which the library's own work has changed.
+pub(super) fn more_or_less(finding: &Finding) -> &'static str {
+    if does_more(finding) { "more" } else { "less" }
+}
+
 /// Returns the causes of a report, the worst first. A value that is merely inconclusive is none. Unless `is_whole`, only the
 /// largest effects are listed, and further causes are counted.
 pub fn causes(report: &Report, is_whole: bool) -> Vec<Cause<'_>> {
     let is_shown = |value: &Value<'_>| {
-        value.finding.verdict != FindingVerdict::Passed && (!value.is_unclear() || report.demands.is_strict)
+        value.finding.shows_library()
+            || value.finding.verdict != FindingVerdict::Passed
+                && (!value.is_unclear() || report.demands.is_strict)
     };
     let mut groups = BTreeMap::<_, Vec<Value<'_>>>::new();
-    for value in values(report).filter(is_shown) {
-        groups.entry(Common::of(&value)).or_default().push(value);
+    let mut shown: Vec<Value<'_>> = values(report).filter(is_shown).collect();
+    shown.sort_by(Value::by_importance);
+    // The same functions are one cause, whichever of them has most in a workload.
+    let mut leading = BTreeMap::new();
+    for value in shown {
+        let Explanation { function, others, .. } = &value.finding.explanation;
+        let all: BTreeSet<&String> = function.iter().chain(others).collect();
+        let function = *leading.entry(all).or_insert(function.as_deref());
+        groups.entry(Common::of(&value, function)).or_default().push(value);
     }
     let explained: Vec<&str> = groups
         .keys()
-        .filter_map(|common| if let Common::Function(protocol, _) = common { Some(*protocol) } else { None })
+        .filter_map(
+            |common| if let Common::Function(protocol, _, true) = common { Some(*protocol) } else { None },
+        )
         .collect();
     let mut causes: Vec<(bool, Cause<'_>)> = Vec::new();
-    for (common, mut values) in groups {
-        values.sort_by(Value::by_importance);
+    for (common, values) in groups {
         let is_rest = matches!(common, Common::Direction(protocol, ..) if explained.contains(&protocol) && values[0].finding.is_loss());
         let (heading, effects) = match common {
-            Common::Function(..) | Common::Direction(..) => {
+            Common::Function(..) | Common::Library(..) | Common::Direction(..) => {
                 (heading_of_change(&values, is_rest), effects(&values, is_whole))
             }
             Common::Schedules(..) => (describe_schedules(&values), Vec::new()),
@@ -130,7 +161,10 @@ fn reservation(value: &Value<'_>) -> String {
 fn heading_of_change(values: &[Value<'_>], is_rest: bool) -> String {
     let first = values[0].finding;
     let protocol = Some(first.row.protocol()).filter(|name| !name.is_empty()).unwrap_or(&first.row);
-    let verdict = if first.is_loss() { "worse" } else { "better" };
+    let verdict = match first.shows_library() {
+        true => format!("within its tolerance, but its library does {} work", more_or_less(first)),
+        false => if first.is_loss() { "worse" } else { "better" }.into(),
+    };
     let cause = values
         .iter()
         .map(|value| value.finding.explanation.causes.join(", and "))

@@ -8,7 +8,7 @@ use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_table::distinct;
 use consensus_bench_table::quantity::counted;
 
-use super::causes::is_change;
+use super::causes::{is_change, more_or_less};
 use super::value::{Value, values};
 use super::words::{harm_done, listed, sanitize};
 use crate::Verdict;
@@ -143,6 +143,22 @@ fn lack_of_verdict(all: &[Value<'_>], report: &Report) -> Option<String> {
         .or(is_all_open.then(|| "nothing could be judged".into()))
 }
 
+/// Describes the largest change of a library's own work that the whole cost tolerates.
+fn describe_library(all: &[Value<'_>]) -> Option<String> {
+    let size =
+        |value: &&Value<'_>| value.finding.explanation.library.map_or(0.0, |library| library.relative.abs());
+    let largest = all
+        .iter()
+        .filter(|value| value.finding.shows_library())
+        .max_by(|a, b| size(a).total_cmp(&size(b)))?;
+    Some(format!(
+        "the library of {} does {} work ({}), within the tolerance",
+        largest.finding.row.protocol(),
+        more_or_less(largest.finding),
+        largest.library_text()?
+    ))
+}
+
 fn describe_pass(all: &[Value<'_>], report: &Report) -> (Verdict, String) {
     let changed = |is_loss: bool| {
         all.iter().filter(move |value| is_change(value) && value.finding.is_loss() == is_loss).copied()
@@ -161,7 +177,7 @@ fn describe_pass(all: &[Value<'_>], report: &Report) -> (Verdict, String) {
     let mark = if loss.is_some() { Verdict::Differs } else { mark };
     let mut reasons: Vec<String> = loss.into_iter().chain(gain).chain(warnings).collect();
     if reasons.is_empty() {
-        reasons.push(describe_no_change(all, report));
+        reasons.push(describe_library(all).unwrap_or_else(|| describe_no_change(all, report)));
     }
     let new = report
         .findings()

@@ -15,7 +15,8 @@ pub struct Listing<'a> {
     pub lines: Vec<(Value<'a>, Vec<String>)>,
 }
 
-/// Returns a listing for each tier. It leaves out what has passed without an interval, unless that is a threshold.
+/// Returns a listing for each tier. It leaves out what has passed without an interval, unless that is a threshold or
+/// has the library's own change.
 pub fn listings(report: &Report) -> impl Iterator<Item = Listing<'_>> {
     report.tiers.iter().filter(|tier| report.scope == Scope::Gate || !tier.findings.is_empty()).map(listing)
 }
@@ -26,6 +27,7 @@ fn listing(tier: &TierReport) -> Listing<'_> {
     values.retain(|value| {
         value.finding.verdict != FindingVerdict::Passed
             || value.finding.shift.is_some()
+            || value.library_text().is_some()
             || tier.tier == Tier::Targets
     });
     values.sort_by(Value::by_size);
@@ -38,6 +40,7 @@ fn listing(tier: &TierReport) -> Listing<'_> {
         ("base", has_base),
         ("head", has_metrics),
         ("change", has_base),
+        ("library", values.iter().any(|value| value.library_text().is_some())),
         ("95 % interval", has_intervals),
         ("tolerance", has_intervals),
         ("verdict", true),
@@ -50,6 +53,7 @@ fn listing(tier: &TierReport) -> Listing<'_> {
             base,
             head,
             value.change_text(),
+            value.library_text().unwrap_or_default(),
             value.interval_text().unwrap_or_default(),
             value.tolerance_text(),
             value.verdict_text(),

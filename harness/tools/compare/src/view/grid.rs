@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_judge::report::{FindingVerdict, Report, Tier};
+use consensus_bench_judge::report::{Finding, FindingVerdict, Report, Tier};
 use consensus_bench_table::quantity::NOTHING;
 use consensus_bench_table::{Cell, Table, distinct};
 
@@ -13,12 +13,26 @@ use crate::Verdict;
 /// The verdict and the text of each line of a cell.
 type Lines = Vec<(Verdict, String)>;
 
+/// Returns the function that gives a row its line. A protocol's other settings share the line of its usual ones, if it has one.
+fn line_in(report: &Report) -> impl Fn(&Finding) -> &str {
+    let all: BTreeSet<&str> = report.findings().map(|finding| finding.row.without_benchmark()).collect();
+    move |Finding { row, .. }| {
+        if all.contains(row.subject()) { row.subject() } else { row.without_benchmark() }
+    }
+}
+
 fn cells(report: &Report) -> BTreeMap<(&str, Column), Lines> {
+    let line_of = line_in(report);
     let busy = report.busy.iter().map(|finding| Value { tier: Tier::Paired, finding });
     let mut cells = BTreeMap::<_, Vec<Value<'_>>>::new();
     for value in values(report).filter(Value::is_cost).chain(busy) {
         let Some(key) = value.cost_key() else { continue };
-        cells.entry((value.finding.row.without_benchmark(), Column::of(key))).or_default().push(value);
+        // Equal numbers of signatures do not show that the CPU time is equal.
+        let is_part_of_cpu = Column::of(key) == Column::Cpu && value.tier == Tier::Exact;
+        if is_part_of_cpu && value.finding.verdict == FindingVerdict::Passed {
+            continue;
+        }
+        cells.entry((line_of(value.finding), Column::of(key))).or_default().push(value);
     }
     cells.into_iter().map(|(place, values)| (place, lines_of(&values))).collect()
 }
@@ -48,7 +62,7 @@ pub fn grid(report: &Report, corner: &str, render: impl Fn(&[(Verdict, String)])
     let cells = cells(report);
     let columns: BTreeSet<Column> = cells.keys().map(|(_, column)| *column).collect();
     let heads: Vec<&str> = [corner].into_iter().chain(columns.iter().map(|column| column.name())).collect();
-    let in_order = report.findings().chain(&report.busy).map(|finding| finding.row.without_benchmark());
+    let in_order = report.findings().chain(&report.busy).map(line_in(report));
     let lines = distinct(in_order)
         .into_iter()
         .filter(|line| columns.iter().any(|&column| cells.contains_key(&(*line, column))));
@@ -72,7 +86,7 @@ pub fn legend(report: &Report) -> String {
         (has(&|_, text| text == "ok"), "ok: no loss beyond the tolerance."),
         (has(&|verdict, text| verdict == Verdict::Unknown && text != NOTHING), "?: inconclusive."),
         (!report.busy.is_empty(), "-: left out, because other programs used the cores."),
-        (values(report).any(is_untimed), "Where both sides are the same program, nothing was timed."),
+        (values(report).any(is_untimed), "equal: the same counts, or the same code, which is not timed."),
     ];
     sentences
         .into_iter()

@@ -46,7 +46,7 @@ pub fn next_steps(report: &Report) -> Vec<Step> {
     let blocking = || values(report).filter(Value::is_blocking);
     let mut steps = Vec::new();
     if report.has(Objection::Violation) || report.has(Objection::Failure) {
-        steps.push(Step::plain("Fix the bug."));
+        steps.push(step_for_bug(report));
     }
     if blocking().any(|value| value.objection() == Some(Objection::Loss)) {
         steps.push(step_for_loss(report));
@@ -90,20 +90,48 @@ pub fn next_steps(report: &Report) -> Vec<Step> {
     steps
 }
 
+/// Returns the step for violations and failures, with a command if only another setting shows them.
+fn step_for_bug(report: &Report) -> Step {
+    let is_bug =
+        |value: &Value<'_>| matches!(value.objection(), Some(Objection::Violation | Objection::Failure));
+    let commands: Option<Vec<String>> = (values(report).filter(Value::is_blocking).filter(is_bug))
+        .map(|value| command_with_setting(&value.finding.row))
+        .collect();
+    match commands.unwrap_or_default().first() {
+        Some(command) => {
+            Step::with("Fix the bug. This command runs its workload under that setting:", "sh", command)
+        }
+        None => Step::plain("Fix the bug."),
+    }
+}
+
 /// Returns the step for losses, with the command that measures the largest one alone.
 fn step_for_loss(report: &Report) -> Step {
     let is_gate = report.scope == Scope::Gate;
     let command = if is_gate { Some(COMMAND_FOR_WORKLOAD) } else { report.command_for_row.as_deref() };
-    let can_be_typed =
-        |row: &RowName| row.detail().is_none() && (!is_gate || CodePath::named(row.benchmark()).is_some());
-    let losses = values(report).filter(|value| value.is_cost() && value.objection() == Some(Objection::Loss));
-    let largest = losses.filter(|value| can_be_typed(&value.finding.row)).min_by(Value::by_size);
-    match command.zip(largest) {
-        Some((command, largest)) => Step::with(
-            "Remove the loss. This command measures its benchmark alone:",
-            "sh",
-            &with_own_command(format!("{command} {}", as_typed(&sanitize(&largest.finding.row)))),
-        ),
+    let command_for = |row: &RowName| {
+        let can_be_typed = row.detail().is_none() && (!is_gate || CodePath::named(row.benchmark()).is_some());
+        let plain = command.filter(|_| can_be_typed).map(|command| format!("{command} {}", typed(row)));
+        plain.map(with_own_command).or_else(|| command_with_setting(row))
+    };
+    let mut losses: Vec<Value<'_>> = values(report)
+        .filter(|value| value.is_cost() && value.objection() == Some(Objection::Loss))
+        .collect();
+    losses.sort_by(Value::by_size);
+    match losses.iter().find_map(|value| command_for(&value.finding.row)) {
+        Some(command) => {
+            Step::with("Remove the loss. This command measures its benchmark alone:", "sh", &command)
+        }
         None => Step::plain("Remove the loss."),
     }
+}
+
+/// Returns the command that runs a row under its setting, if it has one.
+fn command_with_setting(row: &RowName) -> Option<String> {
+    let (name, setting) = row.split_setting()?;
+    Some(with_own_command(format!("{COMMAND_FOR_WORKLOAD} {} --set {}", typed(name), typed(setting))))
+}
+
+fn typed(word: &str) -> String {
+    as_typed(&sanitize(word)).to_string()
 }

@@ -4,7 +4,7 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_judge::Findings;
 use consensus_bench_judge::policy::Policy;
 use consensus_bench_judge::report::{
-    Explanation, Finding, FindingVerdict, Objection, Report, Scope, Shift, VerdictEffect,
+    Explanation, Finding, FindingVerdict, LibraryChange, Objection, Report, Scope, Shift, VerdictEffect,
     same_program_finding,
 };
 use consensus_bench_run::workloads::PATHS;
@@ -33,7 +33,10 @@ fn finding(row: &str, key: &Key, relative: f64) -> Finding {
 
 fn blamed(finding: Finding, function: &str) -> Finding {
     let causes = vec![format!("+152 ns in {function} (a)")];
-    Finding { explanation: Explanation { function: Some(function.into()), causes, graph: None }, ..finding }
+    Finding {
+        explanation: Explanation { function: Some(function.into()), causes, ..Explanation::default() },
+        ..finding
+    }
 }
 
 fn report(timings: impl IntoIterator<Item = Finding>) -> Report {
@@ -71,6 +74,54 @@ fn five_functions_are_five_causes_and_a_value_without_one_joins_none() {
     let found = headings(&report(planted.chain([workload(10, 9.0)])));
     assert_eq!(found.len(), 6, "{found:?}");
     assert_eq!(found[5], "a is also worse in values whose cause is not known:");
+}
+
+#[test]
+fn the_same_functions_are_one_cause_in_either_order_and_their_gains_another() {
+    let shared = |index, relative, [first, second]: [&str; 2]| {
+        let mut one = blamed(workload(index, relative), first);
+        one.explanation.others.push(second.into());
+        one
+    };
+    let values = [shared(0, 0.5, ["a", "b"]), shared(1, 0.4, ["b", "a"]), shared(2, -0.4, ["a", "b"])];
+    let report = report(values.into_iter().chain([blamed(workload(3, 0.3), "b")]));
+    let sizes: Vec<usize> = causes(&report, false).iter().map(|cause| cause.values.len()).collect();
+    assert_eq!(sizes, [2, 1, 1]);
+}
+
+#[test]
+fn a_change_of_the_library_is_shown_with_its_function_and_blocks_nothing() {
+    let with_library = |is_notable| {
+        let mut whole = blamed(finding("idle/a", metric::TOTAL_INSTRUCTIONS, 0.004), "Raft::tick");
+        whole.explanation.library = Some(LibraryChange { relative: 0.02, is_notable });
+        let mut found = Findings::default();
+        found.instructions.findings.push(whole);
+        screen(&found.report(Scope::Stored, ["a".into(), "b".into()], &[], &Policy::shipped().unwrap()))
+    };
+    let text = with_library(true);
+    assert!(
+        text.contains("Passed") && text.contains("Raft::tick") && text.contains("library +2.0 %"),
+        "{text}"
+    );
+    assert!(!with_library(false).contains("Raft::tick"));
+}
+
+#[test]
+fn a_loss_under_a_setting_gets_a_command_with_that_setting() {
+    let text = screen(&report([finding("idle/a/b_flag=1", metric::TOTAL_MESSAGES, 0.5)]));
+    assert!(text.contains("run --scenario idle/a --set b_flag=1"), "{text}");
+}
+
+#[test]
+fn equal_signatures_say_nothing_about_the_cpu() {
+    let mut found = Findings::default();
+    found
+        .counts
+        .findings
+        .extend([metric::TOTAL_SIGNATURES, metric::TOTAL_MESSAGES].map(|key| finding("idle/a", key, 0.0)));
+    let text =
+        screen(&found.report(Scope::Stored, ["a".into(), "b".into()], &[], &Policy::shipped().unwrap()));
+    assert!(text.contains("network") && !text.contains("CPU"), "{text}");
 }
 
 #[test]

@@ -160,6 +160,11 @@ impl<'a> Value<'a> {
         (lower != upper).then(|| format!("[{lower}, {upper}]"))
     }
 
+    /// Returns the change of the library's own part as a percentage, if it is known.
+    pub fn library_text(&self) -> Option<String> {
+        self.finding.explanation.library.map(|library| quantity::change(library.relative))
+    }
+
     /// Returns the tolerance as a percentage.
     pub fn tolerance_text(&self) -> String {
         format!("{} %", (self.finding.tolerance * 1e4).round() / 1e2)
@@ -186,13 +191,21 @@ impl<'a> Value<'a> {
         let change =
             Some(self.change_text()).filter(|change| change != NOTHING).map(|change| format!(", {change}"));
         let interval = self.interval_text().map(|interval| format!(" {interval}"));
-        let details = change.unwrap_or_default() + &interval.unwrap_or_default();
+        let library = self.library_text().map(|change| format!(" (library {change})"));
+        let details: String = [change, interval, library].into_iter().flatten().collect();
         self.finding.base.or(self.finding.head).map(|_| format!("{base} → {head}{details}"))
     }
 
     /// Describes the value in one line: its row, its cost and its numbers.
     pub fn describe(&self) -> String {
         sanitize(&[self.place(), self.cost(), self.numbers().unwrap_or_default()].join(" "))
+    }
+
+    /// Describes a loss that was just confirmed, for a reader who waits for the report.
+    pub fn announcement(&self) -> String {
+        let remark =
+            Some(self.remark()).filter(|remark| !remark.is_empty()).map(|remark| format!(": {remark}"));
+        format!("{}: {}{}", self.verdict_text(), self.describe(), remark.unwrap_or_default())
     }
 
     /// Returns a key that puts what blocks first, and then the graver verdicts.

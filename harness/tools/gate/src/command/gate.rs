@@ -268,6 +268,11 @@ impl Judging {
         })
     }
 
+    /// Returns the file that `--policy` names.
+    pub fn policy_file(&self) -> Option<&Path> {
+        self.policy.as_deref()
+    }
+
     /// Returns each flag except `--format` and `--verbose`, with whether it was given.
     pub fn given(&self) -> [(&'static str, bool); 4] {
         [

@@ -7,10 +7,8 @@ use std::path::PathBuf;
 use consensus_bench_compare::row_of;
 use consensus_bench_data::results::{Outcome, reason_not_to_compare};
 use consensus_bench_data::row::Row;
-use consensus_bench_judge::benchmark::Benchmark;
-use consensus_bench_judge::{
-    Pairing, compare_rows, describe_unsupported, harnesses_differ, removal_finding, row_finding,
-};
+use consensus_bench_judge::benchmark::{Benchmark, CountedRows};
+use consensus_bench_judge::{Pairing, describe_unsupported, harnesses_differ, removal_finding, row_finding};
 use consensus_bench_paired::ComparisonError;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::{COUNTS, Workload};
@@ -18,7 +16,6 @@ use consensus_bench_run::workloads::{COUNTS, Workload};
 use super::counting::{Counts, reason_not_simulated};
 use super::error::GateError;
 use super::listings::Listings;
-use super::paired::compare_all;
 use super::record::{is_row_of, judge_counts};
 use super::sides::BuiltPrograms;
 use super::tiers::{Gate, as_known, empty_report};
@@ -82,7 +79,7 @@ impl Gate<'_> {
                 )),
             }
         }
-        let mut found = compare_all(&pairings, &self.options_of(Tier::Exact), progress);
+        let mut found = self.compare(&mut pairings, &self.options_of(Tier::Exact), progress);
         if found.lacks_workloads && found.counts.judged == 0 {
             return Ok(None);
         }
@@ -118,6 +115,7 @@ impl Gate<'_> {
         &mut self,
         programs: &CountedPrograms,
         rows: [Vec<Row>; 2],
+        progress: &impl Fn(&str),
     ) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
         let [base, head] = rows.map(Counts::from);
@@ -142,18 +140,20 @@ impl Gate<'_> {
         let has_other_harness =
             programs.head.as_ref().is_some_and(|head| harnesses_differ([&programs.base, head]));
         let is_complete = |row: &&Row| reason_not_to_compare(row).is_none();
-        for of_head in head.rows.iter().filter(is_complete) {
-            let Some(of_base) =
-                base.rows.iter().filter(is_complete).find(|row| row_of(row) == row_of(of_head))
-            else {
-                continue;
-            };
-            let programs = [Some(&*programs.base), programs.head.as_deref()];
-            add_part(
-                &mut report,
-                without_passed(compare_rows([of_base, of_head], programs, has_other_harness, policy)),
-            );
-        }
+        let pairing = |of_head: &Row| {
+            let of_base = base.rows.iter().filter(is_complete).find(|row| row_of(row) == row_of(of_head))?;
+            let programs = [Some(programs.base.clone()), programs.head.clone()];
+            Some(Pairing::of_rows(CountedRows {
+                rows: [of_base.clone(), of_head.clone()],
+                programs,
+                has_other_harness,
+            }))
+        };
+        let mut pairings: Vec<Pairing> = head.rows.iter().filter(is_complete).filter_map(pairing).collect();
+        add_part(
+            &mut report,
+            without_passed(self.compare(&mut pairings, &self.options_of(Tier::Exact), progress).counts),
+        );
         Ok(report)
     }
 }

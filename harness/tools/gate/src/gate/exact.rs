@@ -136,7 +136,7 @@ impl Gate<'_> {
         if !plans.is_empty() {
             let base = self.run_plans(&programs.base, BASE, &plans, progress)?;
             let head = count_rows(&suite, &plans, progress)?;
-            add_part(&mut report, self.rows_against_base(&programs, [base, head])?);
+            add_part(&mut report, self.rows_against_base(&programs, [base, head], progress)?);
         }
         let has_violation = report.findings.iter().any(|found| found.verdict == FindingVerdict::Unsafe);
         // A rule may name a row that was not counted, or one that has no metrics because of a violation.

@@ -2,11 +2,9 @@
 
 use std::path::PathBuf;
 
+pub use consensus_bench_callgrind::NO_VALGRIND;
 use consensus_bench_process::child::ChildError;
 use thiserror::Error;
-
-/// The message for a missing valgrind, with the remedy.
-pub const NO_VALGRIND: &str = "valgrind is missing: `apt-get install valgrind` installs it";
 
 /// The path of the benches' manifest within a source folder.
 pub(super) const MANIFEST: &str = "benches/instructions/Cargo.toml";

@@ -75,6 +75,7 @@ impl<'a> Listings<'a> {
             // The replicas of a protocol that this program does not know may be anywhere.
             host: own.map_or(Host::Processes, Host::of),
             read_modes: own.map(|own| read_modes(&own.protocol.descriptor())).unwrap_or_default(),
+            tunables: own.map(|own| own.protocol.descriptor().tunables).unwrap_or_default(),
             is_gossip: head.closed_loop == Some(false),
             ..Pairing::new([setup(&self.built.base, base), setup(&self.built.head, head)])
         })

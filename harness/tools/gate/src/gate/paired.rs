@@ -5,16 +5,19 @@ pub(crate) mod judging;
 use std::path::Path;
 use std::time::Instant;
 
+use consensus_bench_compare::view::Value;
 use consensus_bench_judge::benchmark::{Benchmark, COMMIT, commit};
 use consensus_bench_judge::policy::{listed_benchmarks, metric_names, rules_for_other_timings};
 use consensus_bench_judge::{
-    CompareOptions, Findings, Observer, Pairing, compare, removal_finding, row_finding,
+    CompareOptions, Findings, Observer, Pairing, Surveys, compare, removal_finding, row_finding,
 };
 use consensus_bench_paired::{PAIRED_METRICS, PairError};
 use consensus_bench_process::named_manifests;
-use consensus_bench_profile::{find_causes, library_share};
+use consensus_bench_process::output::note;
+use consensus_bench_profile::Profiles;
 
 use self::judging::{ComparisonOutcome, consider_noise, first_failure};
+use super::edits::edited_files;
 use super::error::GateError;
 use super::listings::Listings;
 use super::options::{BASE, HEAD};
@@ -65,15 +68,27 @@ impl Gate<'_> {
 
     /// Returns the options with which a tier calls the comparison.
     pub(super) fn options_of(&self, tier: Tier) -> CompareOptions<'_> {
-        let until = self.time.deadline_for(Tier::Paired);
+        let until = self.time.deadline_for(if tier == Tier::Instructions { tier } else { Tier::Paired });
         CompareOptions {
             only: Some(tier),
             budget: until.saturating_duration_since(Instant::now()) / 2,
-            until: (tier == Tier::Paired).then_some(until),
+            until: (tier != Tier::Exact).then_some(until),
             tolerates_known: self.tolerates_known(),
-            surveys: Some(&self.surveys),
+            is_timed_too: self.options.tiers.contains(&Tier::Paired),
             ..CompareOptions::new(&self.options.policy)
         }
+    }
+
+    /// Compares pairings with what the earlier tiers and the sources have shown.
+    pub(super) fn compare(
+        &self,
+        pairings: &mut [Pairing],
+        options: &CompareOptions<'_>,
+        progress: &impl Fn(&str),
+    ) -> Findings {
+        let edits = self.edits.get_or_init(|| edited_files(&self.sides.commits));
+        pairings.iter_mut().for_each(|pairing| pairing.edits = edits.clone());
+        compare_with(pairings, options, &self.surveys, progress)
     }
 
     /// Times the policy's benchmarks for the protocols that the change reaches.
@@ -120,7 +135,7 @@ impl Gate<'_> {
                 None => of_one_side.push(finding(FindingVerdict::New, "the base has no such protocol")),
             }
         }
-        let mut found = compare_all(&pairings, options, progress);
+        let mut found = self.compare(&mut pairings, options, progress);
         require_commits(&found, &pairings)?;
         consider_noise(&mut found.timings, noise.as_ref(), options.policy);
         of_one_side.retain(|finding| finding.effect != VerdictEffect::Ignore);
@@ -137,13 +152,18 @@ pub(super) fn compare_all(
     options: &CompareOptions<'_>,
     progress: &impl Fn(&str),
 ) -> Findings {
-    compare(
-        pairings,
-        options,
-        Observer { announce: progress, progress, explain: &find_causes, library_share: &library_share },
-    )
-    .into_iter()
-    .collect()
+    compare_with(pairings, options, &Surveys::default(), progress)
+}
+
+fn compare_with(
+    pairings: &[Pairing],
+    options: &CompareOptions<'_>,
+    surveys: &Surveys,
+    progress: &impl Fn(&str),
+) -> Findings {
+    let confirmed = |tier, finding: &_| note!("{}", Value { tier, finding }.announcement());
+    let observer = Observer { announce: progress, progress, confirmed: &confirmed, profiler: &Profiles };
+    compare(pairings, options, surveys, observer).into_iter().collect()
 }
 
 /// Fails if a side can't run `commit`, unless a violation of the head explains that. Earlier programs have no `commit` for

@@ -129,7 +129,7 @@ pub fn prove(
     let registration = suite.get(&options.protocol)?;
     check_protocol(registration)?;
     let gate_options = GateOptions {
-        tiers: vec![Tier::Exact, Tier::Safety, Tier::Paired],
+        tiers: vec![Tier::Exact, Tier::Safety, Tier::Instructions, Tier::Paired],
         tiers_named: true,
         protocols: vec![options.protocol.clone()],
         base: Some(resolve_base(store, options)?),
@@ -159,12 +159,15 @@ pub fn prove(
 
 /// Returns the notes on those parts of a policy that a proof does not obey, or that limit what it shows.
 fn notes_on_policy(policy: &Policy, protocols: &[&str]) -> Vec<String> {
-    let of_costs =
-        policy.rules.iter().filter(|rule| matches!(rule.tier, None | Some(Tier::Exact | Tier::Paired)));
+    let of_costs = policy
+        .rules
+        .iter()
+        .filter(|rule| matches!(rule.tier, None | Some(Tier::Exact | Tier::Instructions | Tier::Paired)));
     let effects: Vec<VerdictEffect> = of_costs.filter_map(|rule| rule.effect).collect();
     let mut notes = notes_on_rules(policy, &listed_benchmarks(policy).unwrap_or_default(), protocols, &[]);
     if effects.contains(&VerdictEffect::Warn)
         || [policy.exact.effect, policy.paired.effect] != [VerdictEffect::Block; 2]
+        || policy.instructions.effect == VerdictEffect::Warn
     {
         notes.push("a proof also rejects the losses that the policy's effects let pass".into());
     }
@@ -227,8 +230,14 @@ fn empty_proof(
 }
 
 /// The steps of a proof, as it reports them.
-pub(crate) const PROOF_STEPS: [&str; 6] =
-    ["checking out both sides", "counts", "conformance", "schedules", "debug assertions", "timings"];
+pub(crate) const PROOF_STEPS: [&str; 6] = [
+    "checking out both sides",
+    "counts",
+    "conformance",
+    "schedules",
+    "debug assertions",
+    "instructions and timings",
+];
 
 /// Builds both sides, and runs the checks in order until one finds a violation.
 fn run_checks(
@@ -282,6 +291,7 @@ fn run_checks(
     }
     if !proof.has_violation() {
         progress(timings);
+        gate.add_instructions(proof, &built, progress)?;
         proof.speed = Some(gate.measure_speed(proof, &built, progress)?);
     }
     Ok(())

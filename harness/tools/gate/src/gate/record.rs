@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
-use consensus_bench_data::metric::{HELD_HEAP_BYTES, Key, TOTAL_ALLOCATIONS};
+use consensus_bench_data::metric::{
+    ALLOCATED_BYTES_PER_COMMIT, ALLOCATIONS_PER_COMMIT, ALLOCATIONS_PER_READ, HELD_HEAP_BYTES, Key,
+    TOTAL_ALLOCATIONS,
+};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{Better, Metric, Outcome};
 use consensus_bench_data::row::Row;
@@ -19,12 +22,12 @@ use consensus_bench_table::distinct;
 use super::counting::{Counts, count_here, reason_not_simulated, runnable_plans};
 use super::error::GateError;
 use super::tiers::{Gate, empty_report};
-use super::values::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values};
 use super::workloads::{CountedWorkload, unit_of_count};
 use crate::policy::Policy;
 use crate::report::{
     Finding, FindingVerdict, RowName, Tier, TierReport, Topic, VerdictEffect, split_row, without_read_mode,
 };
+use consensus_bench_judge::committed::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values};
 
 /// The command that writes the committed counts.
 pub(super) const BASELINE_COMMAND: &str = "cargo consensus-bench baseline exact";
@@ -86,8 +89,25 @@ impl Gate<'_> {
         }
         let was_counted = |row: &str| is_listed(row) && !left_out.iter().any(|name| is_row_of(row, name));
         let compared = |values| self.only_requested(values, &counts).only(was_counted);
+        let with_heap: BTreeSet<String> =
+            (record.metrics().filter(|(_, metric)| is_of_heap(&Key::parse(metric))))
+                .map(|(row, _)| RowName::from(row).protocol().into())
+                .collect();
         let (judged, mut findings) =
             judge_counts(&counts, &compared(record), true, of_base.map(compared).as_ref(), policy);
+        // An earlier release did not count the heap of some protocols.
+        let is_unrecorded = |found: &mut Finding| {
+            found.verdict == FindingVerdict::Missing
+                && found.metric.as_ref().is_some_and(is_of_heap)
+                && !with_heap.contains(found.row.protocol())
+        };
+        let unrecorded: Vec<Finding> = findings.extract_if(.., is_unrecorded).collect();
+        let unrecorded = distinct(unrecorded.iter().map(|found| found.row.protocol())).join(", ");
+        notes.extend(
+            (!unrecorded.is_empty()).then(|| {
+                format!("{EXACT_PATH} lacks the heap of {unrecorded}: `{BASELINE_COMMAND}` renews it")
+            }),
+        );
         // The file leaves zeros out, so a metric that only one side has is a count that changed like any other.
         for found in findings
             .iter_mut()
@@ -118,8 +138,6 @@ impl Gate<'_> {
     /// Withdraws a protocol's differences if all are on the heap, and this program does not repeat one of them. A hash
     /// table with a random seed has that effect.
     fn withdraw_unrepeated(&self, findings: &mut [Finding], counts: &Counts) {
-        let is_of_heap =
-            |found: &&mut Finding| [TOTAL_ALLOCATIONS, HELD_HEAP_BYTES].iter().any(|key| found.is_on(key));
         for protocol in self.suite.all() {
             let changed: Vec<&mut Finding> = findings
                 .iter_mut()
@@ -136,7 +154,7 @@ impl Gate<'_> {
             };
             let mut rows =
                 counts.workloads.iter().filter(|one| changed.iter().any(|found| found.row == one.row()));
-            if changed.iter().all(is_of_heap) && rows.any(varies) {
+            if changed.iter().all(|found| found.metric.as_ref().is_some_and(is_of_heap)) && rows.any(varies) {
                 for found in changed {
                     found.verdict = FindingVerdict::Inconclusive;
                     found.effect = VerdictEffect::Warn;
@@ -180,6 +198,17 @@ impl Gate<'_> {
         // An older base may have another file format, and then no change counts as declared.
         ExactValues::parse(EXACT_PATH.as_ref(), &text).ok()
     }
+}
+
+fn is_of_heap(key: &Key) -> bool {
+    let of_heap = [
+        TOTAL_ALLOCATIONS,
+        HELD_HEAP_BYTES,
+        ALLOCATIONS_PER_COMMIT,
+        ALLOCATED_BYTES_PER_COMMIT,
+        ALLOCATIONS_PER_READ,
+    ];
+    of_heap.iter().any(|known| key.has_quantity_of(known))
 }
 
 /// Returns whether the working tree has no committed counts.

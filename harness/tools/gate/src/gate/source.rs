@@ -24,6 +24,8 @@ use self::git::{entries, git, stdout_text};
 /// The flag that aligns every function to 64 bytes. Without it, code that a change did not touch moves, and runs up to
 /// a quarter faster or slower. All builds of a side use it, so that they can share artifacts.
 pub(super) const ALIGN_FUNCTIONS_FLAG: &str = "-C llvm-args=-align-all-functions=6";
+/// The name that stands for the working tree where a function takes a commit.
+pub(super) const WORKING_TREE: &str = "";
 /// The usual names of base branches.
 const BASE_BRANCHES: [&str; 5] = ["origin/HEAD", "origin/main", "origin/master", "main", "master"];
 /// The files beside a `Cargo.toml` that cargo or the gate reads if they exist.
@@ -135,13 +137,20 @@ impl Repository {
 
     /// Returns the files that differ between two commits.
     pub(super) fn changed_files(&self, base: &str, head: &str) -> Result<Vec<String>, SourceError> {
-        let options = ["diff-tree", "-r", "-z", "--name-only", "--no-renames", "--ignore-submodules=none"];
-        entries(&self.root, &[&options[..], &[base, head]].concat())
+        let options = ["-z", "--name-only", "--no-renames", "--ignore-submodules=none"];
+        match head {
+            WORKING_TREE => {
+                entries(&self.root, &[&["diff", "--no-ext-diff"], &options[..], &[base, "--"]].concat())
+            }
+            _ => entries(&self.root, &[&["diff-tree", "-r"], &options[..], &[base, head]].concat()),
+        }
     }
 
     /// Returns the folders that hold a `Cargo.toml` in a commit.
     pub(super) fn package_folders(&self, commit: &str) -> Vec<PathBuf> {
-        let files = entries(&self.root, &["ls-tree", "-r", "-z", "--name-only", commit]).unwrap_or_default();
+        let of_commit = ["ls-tree", "-r", "-z", "--name-only", commit];
+        let arguments: &[&str] = if commit == WORKING_TREE { &["ls-files", "-z"] } else { &of_commit };
+        let files = entries(&self.root, arguments).unwrap_or_default();
         let manifests = files.iter().map(Path::new).filter(|file| file.ends_with("Cargo.toml"));
         manifests.filter_map(Path::parent).map(PathBuf::from).collect()
     }
@@ -159,9 +168,12 @@ impl Repository {
         let options =
             ["grep", "-z", "-I", "-E", "--no-line-number", "--no-column", "--no-color", "-e", pattern];
         // Git fails if nothing matches.
-        let found = git(&self.root, &[&options[..], &[commit, "--", "*.rs"]].concat());
+        let place = if commit == WORKING_TREE { "--untracked" } else { commit };
+        let found = git(&self.root, &[&options[..], &[place, "--", "*.rs"]].concat());
         let found = found.map(|output| stdout_text(&output)).unwrap_or_default();
-        let lines = found.lines().filter_map(|line| line.split_once(':')?.1.split_once('\0'));
+        let prefix = format!("{commit}:");
+        let lines =
+            found.lines().filter_map(|line| line.strip_prefix(&prefix).unwrap_or(line).split_once('\0'));
         lines.map(|(file, line)| (file.into(), line.into())).collect()
     }
 
@@ -213,6 +225,9 @@ impl Repository {
 
     /// Returns a file's content at a commit, or `None` if the commit has no such file.
     pub fn file_at(&self, commit: &str, path: &str) -> Option<Vec<u8>> {
+        if commit == WORKING_TREE {
+            return std::fs::read(self.root.join(path)).ok();
+        }
         let shown = git(&self.root, &["cat-file", "blob", &format!("{commit}:{path}")]).ok()?;
         Some(shown.stdout)
     }

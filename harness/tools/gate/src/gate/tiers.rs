@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use consensus_bench_compare::ExactValues;
-use consensus_bench_judge::Surveys;
 pub(super) use consensus_bench_judge::status_after_skipping;
+use consensus_bench_judge::{EditedFile, Surveys};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 
@@ -38,6 +39,7 @@ pub(super) struct Gate<'a> {
     /// The names of all protocols of the program, including those that are not selected.
     pub(super) all_protocols: Vec<String>,
     pub(super) surveys: Surveys,
+    pub(super) edits: OnceLock<Arc<[EditedFile]>>,
     /// The rows whose failures the exact tier has not blamed on the change.
     failing_before: BTreeSet<RowName>,
     /// The rows and metrics that each tier has seen.
@@ -80,6 +82,7 @@ impl<'a> Gate<'a> {
             accepted: Acceptances::default(),
             all_protocols: Vec::new(),
             surveys: Surveys::default(),
+            edits: OnceLock::new(),
             failing_before: BTreeSet::new(),
             known: BTreeMap::new(),
         }

@@ -4,8 +4,8 @@ use consensus_bench_compare::ExactValues;
 use consensus_bench_data::metric::Key;
 use consensus_bench_run::workloads::{COUNTS, Costs, Workload, WorkloadOutcome};
 
-use super::values::UnitAndDirection;
 use crate::report::FindingVerdict;
+use consensus_bench_judge::committed::UnitAndDirection;
 
 /// A protocol's workload with its outcome.
 #[derive(Clone, Debug)]

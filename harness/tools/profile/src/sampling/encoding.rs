@@ -1,12 +1,14 @@
 //! Encodes samples in pprof's format, for `go tool pprof` and similar tools.
+//!
+//! The messages are those of the `pprof` crate. Its `Report::pprof` keeps one line for each function's name, so this
+//! module fills in the messages itself.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use prost::Message;
+use pprof::protos::{Function, Label, Line, Location, Message, Profile, Sample, ValueType};
 
 use super::super::{Frame, SampledLines, Stack};
-use super::messages::{Function, Label, Line, Location, Profile, Sample, ValueType};
 
 /// The string table, as a map from each string to its index. Index 0 is the empty string.
 #[derive(Default)]
@@ -54,7 +56,7 @@ pub(super) fn encode_pprof(
             let line = lines.at(index, depth).unwrap_or(0);
             location_id.push(*locations.entry((function, line)).or_insert(next));
         }
-        let label = vec![Label { key: thread, str: strings.intern(&stack.thread) }];
+        let label = vec![Label { key: thread, str: strings.intern(&stack.thread), ..Label::default() }];
         let value = vec![stack.samples as i64, (stack.samples as f64 * each_ns) as i64];
         sample.push(Sample { location_id, value, label });
     }
@@ -62,7 +64,7 @@ pub(super) fn encode_pprof(
         .into_iter()
         .map(|(frame, id)| {
             let name = strings.intern(&frame.function);
-            Function { id, name, system_name: name, filename: strings.intern(&frame.file) }
+            Function { id, name, system_name: name, filename: strings.intern(&frame.file), start_line: 0 }
         })
         .collect();
     function.sort_by_key(|function| function.id);
@@ -70,7 +72,7 @@ pub(super) fn encode_pprof(
         .into_iter()
         .map(|((function_id, line), id)| {
             let line = vec![Line { function_id, line: i64::from(line) }];
-            Location { id, line }
+            Location { id, line, ..Location::default() }
         })
         .collect();
     location.sort_by_key(|location| location.id);
@@ -85,6 +87,7 @@ pub(super) fn encode_pprof(
         duration_nanos: length.as_nanos() as i64,
         period_type: Some(time),
         period: each_ns as i64,
+        ..Profile::default()
     };
     profile.encode_to_vec()
 }
@@ -106,7 +109,6 @@ mod tests {
         let started = SystemTime::UNIX_EPOCH + Duration::from_nanos(5);
         let encoded =
             encode_pprof(&stacks, &lines, Some(Duration::from_secs(2)), started, Duration::from_secs(1));
-        // The `pprof` crate, whose types are generated from `profile.proto`, reads these bytes as the assertions below say.
         insta::assert_snapshot!(encoded.escape_ascii());
         let profile = Profile::decode(&encoded[..]).unwrap();
         let text = |place: i64| profile.string_table[place as usize].as_str();

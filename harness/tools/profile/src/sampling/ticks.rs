@@ -9,7 +9,7 @@ use super::pprof_ticks::PprofTicks;
 use super::tick::Tick;
 
 /// The samples per second of a thread that only computes. The number is prime.
-pub(crate) const THREAD_TICKS_PER_S: i32 = 1_999;
+pub(super) const THREAD_TICKS_PER_S: i32 = 1_999;
 
 /// Sampling that runs until it is stopped or dropped.
 pub(super) enum Ticks {
@@ -32,20 +32,23 @@ impl Ticks {
         Ticks::start_pprof(per_s)
     }
 
-    /// Starts sampling the calling thread by wall time. Only Linux has a timer for that, so elsewhere sleeps are not
-    /// sampled.
+    /// Starts sampling the calling thread by wall time. If the system grants no timer for that, pprof samples all threads
+    /// by CPU time.
     pub(super) fn start_on_this_thread(per_s: i32) -> Result<Ticks, Error> {
         #[cfg(target_os = "linux")]
-        return system::Ticks::start_on_this_thread(per_s).map(Ticks::Own);
-        #[cfg(not(target_os = "linux"))]
+        if let Some(ticks) = system::Ticks::start_on_this_thread(per_s)? {
+            return Ok(Ticks::Own(ticks));
+        }
         Ticks::start_pprof(per_s)
     }
 
-    /// Starts sampling those threads that call [`tick_this_thread`]. Elsewhere than on Linux, pprof samples all threads.
+    /// Starts sampling those threads that call [`tick_this_thread`]. If the system grants no timer for that, pprof samples
+    /// all threads by CPU time.
     pub(super) fn start_for_threads() -> Result<Ticks, Error> {
         #[cfg(target_os = "linux")]
-        return system::Ticks::prepare().map(Ticks::Own);
-        #[cfg(not(target_os = "linux"))]
+        if let Some(ticks) = system::Ticks::start_for_threads()? {
+            return Ok(Ticks::Own(ticks));
+        }
         Ticks::start_pprof(THREAD_TICKS_PER_S)
     }
 
@@ -125,15 +128,22 @@ mod system {
             Ok(ticks)
         }
 
-        /// Starts sampling the calling thread with this many ticks per second of wall time.
-        pub(in super::super) fn start_on_this_thread(per_s: i32) -> Result<Ticks, Error> {
+        /// Starts sampling the calling thread with this many ticks per second of wall time. Returns `None` if the kernel
+        /// refuses the timer, as it does at the limit of pending signals.
+        pub(super) fn start_on_this_thread(per_s: i32) -> Result<Option<Ticks>, Error> {
             let mut ticks = Ticks::prepare()?;
-            ticks.1 = Some(WallTimer::start(per_s)?);
-            Ok(ticks)
+            ticks.1 = WallTimer::start(per_s).ok();
+            Ok(ticks.1.is_some().then_some(ticks))
+        }
+
+        /// Starts sampling for threads that start their own timers. Returns `None` if the kernel refuses such a timer.
+        pub(super) fn start_for_threads() -> Result<Option<Ticks>, Error> {
+            let ticks = Ticks::prepare()?;
+            Ok(WallTimer::start(1).is_ok().then_some(ticks))
         }
 
         /// Starts sampling without a timer.
-        pub(super) fn prepare() -> Result<Ticks, Error> {
+        fn prepare() -> Result<Ticks, Error> {
             if ACTIVE.swap(true, SeqCst) {
                 return Err(Error::Running);
             }

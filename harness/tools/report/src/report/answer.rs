@@ -122,8 +122,9 @@ fn table(values: &[Value<'_>], label: &'static str) -> Markup {
     for value in values {
         let [base, head] = value.sides_text();
         let interval = value.interval_text().unwrap_or_default();
-        let texts =
-            [value.place(), value.cost(), base, head, value.change_text(), interval, value.tolerance_text()];
+        let library = value.library_text().map(|change| format!(" (library {change})"));
+        let change = value.change_text() + &library.unwrap_or_default();
+        let texts = [value.place(), value.cost(), base, head, change, interval, value.tolerance_text()];
         let pictures = [
             Cell::default().on_page(bar(value)),
             marked_cell(verdict_of(value.finding), &value.verdict_text()),

@@ -1,11 +1,7 @@
 //! Controls the memory addresses of counted programs. gungraun uses `setarch -R` to start them at the same addresses
 //! every time. Containers refuse that by default, which would prevent all counting.
 
-use std::env::consts::ARCH;
-use std::process::Command;
-use std::sync::OnceLock;
-
-use consensus_bench_process::child::{QUICK, output_of};
+use consensus_bench_callgrind::can_disable_aslr;
 
 /// The variable that lets gungraun count at random addresses.
 const ALLOW_ASLR: (&str, &str) = ("GUNGRAUN_ALLOW_ASLR", "yes");
@@ -24,19 +20,10 @@ pub(super) fn note() -> Option<String> {
     })
 }
 
-/// Returns whether addresses can be fixed. The result is cached, so that both sides are counted alike.
-pub(super) fn can_disable_aslr() -> bool {
-    static TRIED: OnceLock<bool> = OnceLock::new();
-    *TRIED.get_or_init(|| {
-        let ended = output_of(Command::new("setarch").args([ARCH, "-R", "true"]), QUICK);
-        // If `setarch` is missing, gungraun runs without it.
-        ended.map_or(true, |ended| ended.status.success())
-    })
-}
-
 #[cfg(all(test, unix))]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
+    use std::process::Command;
 
     use super::*;
 

@@ -5,13 +5,9 @@
 //! `consensus-bench-instructions` for the commits instead, which includes the hot paths, unless the change reaches only
 //! some protocols.
 
-mod callgrind;
 mod layout;
-mod library;
 mod program;
-mod runs;
 mod summary;
-mod unmeasured;
 mod workloads;
 
 use std::path::Path;
@@ -21,11 +17,13 @@ use std::time::Instant;
 pub use program::count_work;
 pub use summary::{Per, WorkloadCounts};
 
+use consensus_bench_callgrind::valgrind_version;
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::metric::{Key, TOTAL_INSTRUCTIONS};
 use consensus_bench_data::results::Better;
 use consensus_bench_explore::check_determinism_of;
-use consensus_bench_process::child::{ChildError, QUICK, output_of};
+use consensus_bench_judge::{UNKNOWN_INSTRUCTIONS, note_without_valgrind};
+use consensus_bench_process::child::{ChildError, output_of};
 use consensus_bench_process::exit::EXIT_UNSAFE;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
@@ -40,9 +38,9 @@ use super::sides::io_error;
 use super::source::cargo::BUILD_TIMEOUT;
 use super::source::{ALIGN_FUNCTIONS_FLAG, workspace};
 use super::tiers::{Gate, empty_report, not_run as tier_not_run, status_after_skipping, violation_report};
-use super::values::{ReferenceSource, UnitAndDirection, judge_values};
 use crate::policy::{Policy, listed_workloads};
 use crate::report::{Finding, Tier, TierReport, TierStatus};
+use consensus_bench_judge::committed::{ReferenceSource, UnitAndDirection, judge_values};
 
 /// The command that writes the committed counts for this machine.
 const BASELINE_COMMAND: &str = "cargo consensus-bench baseline instructions";
@@ -51,8 +49,6 @@ const WORKLOADS: &str = "instruction-workloads";
 const BENCH: &str = "instructions";
 /// The prefixes of environment variables that change gungraun's behaviour without appearing in its output.
 const GUNGRAUN_VARIABLES: [&str; 2] = ["GUNGRAUN_", "IAI_CALLGRIND_"];
-const UNKNOWN_INSTRUCTIONS: &str = "valgrind does not know all instructions of the program, such as those of AVX-512: \
-    build with `-C target-cpu=x86-64-v3` instead of `native`, or install a newer valgrind";
 
 /// Returns whether valgrind has ended a program for an illegal instruction. Everything that is counted has already run
 /// without valgrind, so the instruction is not at fault.
@@ -259,12 +255,12 @@ pub fn judge(
 
 /// Returns whether valgrind can be started.
 pub fn has_valgrind() -> bool {
-    output_of(Command::new("valgrind").arg("--version"), QUICK).is_ok_and(|ended| ended.status.success())
+    valgrind_version().is_some()
 }
 
 /// Returns the tier's status on a machine without valgrind.
 pub fn not_run(policy: &Policy) -> TierStatus {
-    TierStatus::NotRun { reason: NO_VALGRIND.into(), forbidden: policy.instructions.required }
+    TierStatus::NotRun { reason: note_without_valgrind(), forbidden: policy.instructions.required }
 }
 
 /// Builds the workloads of the workspace at `source` in the target directory `target`, and counts them.
@@ -335,6 +331,8 @@ fn first_error(reported: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_process::child::QUICK;
+
     use super::*;
 
     #[test]

@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_callgrind::{self as callgrind, Executed, NO_SYMBOLS};
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_paired::request::{ChildRequest, CountRequest};
@@ -13,7 +14,6 @@ use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
-use super::callgrind::{self, Executed};
 use super::{InstructionsError, ROW_PREFIX, has_valgrind};
 
 /// The number of commits that are counted, and the minimum for a protocol with slow commits.
@@ -26,10 +26,6 @@ pub(super) const TARGET_COUNT_TIME: Duration = Duration::from_secs(30);
 const COUNT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The relative difference that two counts of one program may have. It is below the default tolerance of the tier.
 const MAX_SPREAD: f64 = 0.005;
-
-/// The reason why callgrind counts nothing.
-pub(super) const NO_SYMBOLS: &str =
-    "its program has no symbols: build it without `strip` in [profile.release]";
 
 /// The program's answer to a counting request.
 #[derive(Debug, Serialize, Deserialize)]
@@ -205,8 +201,9 @@ fn count_once(
         })?;
     let CountResponse::Counted(counted) = answer else { return Ok(None) };
     let text = std::fs::read_to_string(&file).map_err(|error| failed(error.to_string()))?;
-    match Executed::parse(&text).total {
-        0 => Err(failed(NO_SYMBOLS.into())),
-        instructions => Ok(Some((instructions, counted))),
+    match Executed::parse(&text, COUNTED_FUNCTION).map(|run| run.total) {
+        None => Err(failed(format!("callgrind could not write all of {}", file.display()))),
+        Some(0) => Err(failed(NO_SYMBOLS.into())),
+        Some(instructions) => Ok(Some((instructions, counted))),
     }
 }

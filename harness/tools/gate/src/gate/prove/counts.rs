@@ -169,7 +169,7 @@ impl Gate<'_> {
         }
         let mut report = match rows.iter().all(Vec::is_empty) {
             true => empty_report(Tier::Exact),
-            false => self.rows_against_base(&programs, rows)?,
+            false => self.rows_against_base(&programs, rows, progress)?,
         };
         report
             .findings

@@ -1,8 +1,8 @@
-//! Times the benchmarks of a proof.
+//! Counts the instructions of a proof, and times its benchmarks.
 
 use consensus_bench_data::metric::CPU_NS_PER_COMMIT;
 use consensus_bench_judge::benchmark::{Benchmark, commit};
-use consensus_bench_judge::{CompareOptions, Pairing, RuleOverrides};
+use consensus_bench_judge::{CompareOptions, OTHER_HARNESS, Pairing, RuleOverrides};
 
 use super::verdict::Proof;
 use crate::gate::error::GateError;
@@ -10,12 +10,32 @@ use crate::gate::listings::Listings;
 use crate::gate::sides::BuiltPrograms;
 use crate::gate::tiers::Gate;
 use crate::policy::row;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, add_part};
 
 /// The smallest gain of CPU time per commit that counts. Moved code alone causes smaller ones.
 const SMALLEST_GAIN: f64 = 0.01;
 
 impl Gate<'_> {
+    /// Adds the instructions of the workloads to the proof's counts, or a note on why there are none.
+    pub(super) fn add_instructions(
+        &self,
+        proof: &mut Proof,
+        built: &BuiltPrograms,
+        progress: &impl Fn(&str),
+    ) -> Result<(), GateError> {
+        if !self.options.policy.runs(Tier::Instructions) {
+            proof.notes.push("the policy ignores instructions, so they are not counted".into());
+            return Ok(());
+        }
+        let mut instructions = self.instructions_of_workloads(built, progress)?;
+        if let TierStatus::NotRun { reason, .. } | TierStatus::Failed { reason, .. } = &instructions.status {
+            proof.notes.push(reason.clone());
+        }
+        proof.notes.extend(instructions.notes.drain(..).filter(|note| note != OTHER_HARNESS));
+        proof.counts.iter_mut().for_each(|counts| add_part(counts, instructions.clone()));
+        Ok(())
+    }
+
     /// Compares the timings like the gate. If that shows no change at all, the CPU time of `commit` is measured again for
     /// a gain below its tolerance, because every command has that gain.
     pub(super) fn measure_speed(

@@ -144,7 +144,9 @@ impl Proof {
 
     /// Returns the largest gain of a timing, or else of a count. A gain in the CPU time of `commit` comes first.
     pub(in crate::gate) fn gain(&self) -> Option<&Finding> {
-        let is_gain = |finding: &&Finding| finding.verdict == FindingVerdict::Improved;
+        let is_gain = |finding: &&Finding| {
+            finding.verdict == FindingVerdict::Improved && !self.is_contradicted(finding)
+        };
         let mut largest = [&self.speed, &self.counts].into_iter().flatten().filter_map(|tier| {
             tier.findings
                 .iter()
@@ -152,6 +154,14 @@ impl Proof {
                 .max_by(|a, b| size_of_change(a).total_cmp(&size_of_change(b)))
         });
         self.cpu_time().filter(is_gain).or_else(|| largest.next())
+    }
+
+    /// Returns whether a gain is one in instructions, and its workload takes more CPU time even so.
+    fn is_contradicted(&self, gain: &Finding) -> bool {
+        let mut timings = self.speed.iter().flat_map(|speed| &speed.findings);
+        gain.is_on(metric::TOTAL_INSTRUCTIONS)
+            && timings
+                .any(|timing| timing.row == gain.row && timing.shift.is_some_and(|shift| shift.lower > 0.0))
     }
 
     /// Returns whether any cost of any benchmark is lower.
@@ -228,6 +238,18 @@ mod tests {
         assert_eq!(verdict(FindingVerdict::Passed, 0.0), ProofVerdict::Proven);
         assert_eq!(verdict(FindingVerdict::Inconclusive, 0.1), ProofVerdict::Undecided);
         assert_eq!(verdict(FindingVerdict::Regressed, 0.1), ProofVerdict::Worse);
+    }
+
+    #[test]
+    fn fewer_instructions_are_proven_unless_their_workload_is_slower() {
+        let verdict = |change_of_time| {
+            let mut proof = samples::with_cpu_time(FindingVerdict::Passed, change_of_time);
+            let gain = samples::proven().cpu_time().unwrap().clone();
+            let gain = Finding { metric: Some(metric::TOTAL_INSTRUCTIONS.clone()), ..gain };
+            proof.counts.as_mut().unwrap().findings.push(gain);
+            proof.judged().verdict
+        };
+        assert_eq!([0.004, 0.02].map(verdict), [ProofVerdict::Proven, ProofVerdict::Undecided]);
     }
 
     #[test]

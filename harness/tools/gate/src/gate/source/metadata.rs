@@ -100,9 +100,18 @@ impl Metadata {
     /// Reads the metadata of a build with these arguments, without the packages for other platforms, which a build has
     /// not downloaded. Cargo completes the lock file meanwhile.
     pub(in crate::gate) fn of_build(folder: &Path, arguments: &[String]) -> Result<Metadata, String> {
+        Metadata::for_this_host(folder, graph_flags(arguments))
+    }
+
+    /// Reads the metadata like `of_build`, but neither changes the lock file nor uses the network.
+    pub(in crate::gate) fn of_locked_build(folder: &Path, arguments: &[String]) -> Result<Metadata, String> {
+        Metadata::for_this_host(folder, [graph_flags(arguments), vec!["--frozen"]].concat())
+    }
+
+    fn for_this_host(folder: &Path, flags: Vec<&str>) -> Result<Metadata, String> {
         let host = output_of(with_toolchain("rustc", folder).args(["--print", "host-tuple"]), TOOL_TIMEOUT);
         let host = stdout_text(&host.map_err(|error| format!("rustc: {error}"))?);
-        let flags = ["--filter-platform", &host].into_iter().chain(graph_flags(arguments));
+        let flags = ["--filter-platform", &host].into_iter().chain(flags);
         Metadata::read(folder, &flags.collect::<Vec<_>>())
     }
 

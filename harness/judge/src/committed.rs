@@ -1,7 +1,7 @@
-//! Lists the differences between two tables of single values, such as the committed counts and the present ones. Counts
-//! that depend on a seed are judged in [`seeds`](consensus_bench_judge::seeds).
+//! Judges the differences between two tables of single values, such as the committed counts and the present ones, for every
+//! command. Counts that depend on a seed are judged in [`seeds`](crate::seeds).
 
-use consensus_bench_compare::ExactValues;
+use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
 use consensus_bench_paired::counts::CountRule;
@@ -92,7 +92,7 @@ pub fn judge_values(
 }
 
 /// Returns whether both sides record a row's task, and the tasks differ.
-pub(super) fn has_task_changed(old: &ExactValues, new: &ExactValues, row: &str) -> bool {
+pub fn has_task_changed(old: &ExactValues, new: &ExactValues, row: &str) -> bool {
     old.task(row).zip(new.task(row)).is_some_and(|(old, new)| old != new)
 }
 

@@ -1,0 +1,167 @@
+//! Tests that a comparison counts instructions and other settings, and what it does without valgrind.
+//!
+//! This test is also the program of both sides. The head is a copy in which one byte differs.
+#![allow(clippy::unwrap_used)]
+
+use std::hint::black_box;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::process::{self, ExitCode};
+use std::sync::Arc;
+use std::{env, fs};
+
+use consensus_bench::cli;
+use consensus_bench::suite::Suite;
+
+include!("../../protocols/consensus-bench-protocol/example.rs");
+
+/// The last byte is the change of this program: `0` for none, `C` for a checksum, and `F` for a failure under `EAGER`.
+static CHANGE: [u8; 27] = *b"the change of this program0";
+const EAGER: Tunable = Tunable::flag("eager_flag", false);
+/// Both sides fail under this setting.
+const BROKEN: Tunable = Tunable::flag("broken_flag", false);
+const OF_INSTRUCTIONS: &str = "exact.scenarios = ['small_writes']\npaired.effect = 'ignore'";
+const OF_SETTINGS: &str = "instructions.effect = 'ignore'\npaired.effect = 'ignore'";
+
+fn change() -> u8 {
+    black_box(&CHANGE)[CHANGE.len() - 1]
+}
+
+struct Changed;
+
+impl Protocol for Changed {
+    fn descriptor(&self) -> Descriptor {
+        Descriptor { tunables: &[EAGER, BROKEN], ..PrimaryBackup.descriptor() }
+    }
+
+    fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        if spec.settings.get(&BROKEN) == 1.0 || spec.settings.get(&EAGER) == 1.0 && change() == b'F' {
+            return Err(LaunchError::Library("it never starts".into()));
+        }
+        if spec.settings.get(&EAGER) == 1.0 && change() == b'C' {
+            return Err(LaunchError::Settings("the checksum is never eager".into()));
+        }
+        Ok(Replicas::new(DriverOptions::of(&self.descriptor()), |boot: Boot<Command>| {
+            Ok(Checking(Backup { id: boot.id, replicas: boot.replicas, open: Vec::new(), delivered: 0 }))
+        }))
+    }
+}
+
+struct Checking(Backup);
+
+impl Replica for Checking {
+    type Message = Packet;
+    type Record = Command;
+    const FIFO: bool = true;
+
+    fn step(&mut self, now: Time, input: Input<Packet>, effects: &mut Effects<Self>) {
+        if change() == b'C' {
+            black_box(checksum());
+        }
+        self.0.step(now, input, effects);
+    }
+}
+
+#[inline(never)]
+fn checksum() -> u64 {
+    let mut sum = 1_u64;
+    while sum < 50 {
+        sum += 1;
+    }
+    sum
+}
+
+struct Folder(tempfile::TempDir);
+
+impl Folder {
+    fn write_program(&self, name: &str, content: &[u8]) -> PathBuf {
+        let path = self.0.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, content).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+        path
+    }
+
+    /// Writes a copy of this program with a change.
+    fn write_side(&self, name: &str, change: u8) {
+        let mut program = fs::read(env::current_exe().unwrap()).unwrap();
+        let pattern = regex::bytes::Regex::new(&String::from_utf8_lossy(black_box(&CHANGE))).unwrap();
+        let end = pattern.find(&program).unwrap().end();
+        program[end - 1] = change;
+        self.write_program(name, &program);
+    }
+
+    /// Compares a head with the base, checks the exit code, and returns the output in one line.
+    fn compare(&self, head: &str, policy: &str, search_path: &str, code: i32) -> String {
+        fs::write(self.0.path().join("policy.toml"), policy).unwrap();
+        let output = process::Command::new(self.0.path().join(head))
+            .args(["compare", "./base", &format!("./{head}"), "--policy", "policy.toml"])
+            .current_dir(&self.0)
+            .env("CONSENSUS_BENCH_HOME", self.0.path().join("home"))
+            .env("PATH", search_path)
+            .env_remove("CARGO_MANIFEST_DIR")
+            .output()
+            .unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{printed}");
+        printed.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+}
+
+fn more_instructions_block_with_their_function_and_are_counted_once(at: &Folder, search_path: &str) {
+    let Some(version) = consensus_bench_callgrind::valgrind_version() else {
+        return skip::unavailable("it needs valgrind: `apt-get install valgrind`");
+    };
+    let first = at.compare("checksum", OF_INSTRUCTIONS, search_path, 3);
+    assert!(first.starts_with("Blocked: changed is worse in instructions (+"), "{first}");
+    assert!(first.contains("instructions in checksum (instructions)"), "{first}");
+    // This valgrind can only tell its version.
+    let with_version = |version: &str| {
+        let script = format!("#!/bin/sh\ntest \"$1\" = --version && echo '{version}'");
+        let folder = at.write_program("tools/valgrind", script.as_bytes()).with_file_name("");
+        format!("{}:{search_path}", folder.display())
+    };
+    let again = at.compare("checksum", OF_INSTRUCTIONS, &with_version(&version), 3);
+    assert_eq!(again.split(')').next(), first.split(')').next());
+    let other = at.compare("checksum", OF_INSTRUCTIONS, &with_version("valgrind-3.99.0"), 0);
+    assert!(other.contains("callgrind can't count changed"), "{other}");
+}
+
+fn without_valgrind_a_note_says_what_is_not_seen(at: &Folder) {
+    let printed = at.compare("checksum", OF_INSTRUCTIONS, "/nowhere", 0);
+    assert!(
+        printed.contains("work in a library is not seen") && printed.contains("install valgrind"),
+        "{printed}"
+    );
+}
+
+fn a_setting_blocks_if_only_the_head_fails_under_it(at: &Folder, search_path: &str) {
+    let printed = at.compare("failing", OF_SETTINGS, search_path, 5);
+    assert!(printed.contains("small_writes/changed/eager_flag=1"), "{printed}");
+    assert!(printed.contains("/changed --set eager_flag=1"), "{printed}");
+    let printed = at.compare("checksum", OF_SETTINGS, search_path, 0);
+    assert!(printed.contains("changed is not compared with broken_flag=1"), "{printed}");
+    assert!(printed.contains("with eager_flag=1, which the head refuses"), "{printed}");
+}
+
+fn main() -> ExitCode {
+    let is_copy =
+        !env::current_exe().unwrap().file_name().unwrap().to_string_lossy().starts_with("instructions");
+    if is_copy {
+        let mut suite = Suite::default();
+        suite.register("changed", Arc::new(Changed), Default::default()).unwrap();
+        return cli::main(&suite);
+    }
+    if !skip::is_selected("instructions") {
+        return ExitCode::SUCCESS;
+    }
+    let at = Folder(tempfile::tempdir().unwrap());
+    for (name, change) in [("base", b'0'), ("checksum", b'C'), ("failing", b'F')] {
+        at.write_side(name, change);
+    }
+    let search_path = env::var("PATH").unwrap();
+    more_instructions_block_with_their_function_and_are_counted_once(&at, &search_path);
+    without_valgrind_a_note_says_what_is_not_seen(&at);
+    a_setting_blocks_if_only_the_head_fails_under_it(&at, &search_path);
+    ExitCode::SUCCESS
+}
