@@ -43,6 +43,7 @@ mod quorum_choice;
 mod quorums;
 mod receipts;
 mod register_slips;
+mod released_homes;
 mod report;
 mod restarts;
 mod series;
