@@ -126,8 +126,8 @@ impl Course {
     /// Returns whether this run meets the target in more phases than the defaults, comes closer to it, or saves more than
     /// this share of their cost.
     pub(super) fn gains_over(&self, defaults: &Course, least_saving: f64) -> bool {
-        let is_fast_enough =
-            self.phases.iter().any(|phase| phase.held > 0.0) || !defaults.comes_closer_than(self);
+        let meets_at_times = defaults.meets_target() && self.phases.iter().any(|phase| phase.held > 0.0);
+        let is_fast_enough = meets_at_times || !defaults.comes_closer_than(self);
         self.missed_phases() < defaults.missed_phases()
             || self.comes_closer_than(defaults)
             || is_fast_enough && self.cost < (1.0 - least_saving) * defaults.cost
@@ -162,6 +162,17 @@ mod tests {
     fn course_at(cost: f64) -> Course {
         let phase = SettledPhase { rate_per_s: 500.0, value: 1.0, response_ns_p99: 1e6, held: 1.0 };
         Course { steps: Vec::new(), phases: vec![phase], cost, disturbed: None }
+    }
+
+    #[test]
+    fn a_saving_gains_nothing_if_a_missed_target_is_then_missed_by_more() {
+        let missing = |cost, response_ns_p99| {
+            let mut course = course_at(cost);
+            course.phases.push(SettledPhase { rate_per_s: 5e3, value: 1.0, response_ns_p99, held: 0.0 });
+            course
+        };
+        assert!(!missing(0.5, 12e6).gains_over(&missing(1.0, 9e6), 0.1));
+        assert!(missing(0.5, 9e6).gains_over(&missing(1.0, 9e6), 0.1));
     }
 
     #[test]
