@@ -119,6 +119,15 @@ fn adapting_to_a_light_and_a_heavy_load_beats_every_fixed_value() {
 }
 
 #[test]
+fn adapt_finds_a_short_linger_under_a_tight_target() {
+    let found = place_of_the_guide()
+        .json("tune raft-rs --file s.toml --scenario simulated --adapt --target p99<12ms --rate 5000 --intervals 24 --tunable linger_us --format json");
+    let number = |path: &str| found.pointer(path).unwrap().as_f64().unwrap();
+    assert!(number("/adapted/phases/0/held") >= 0.9, "{found}");
+    assert!(number("/adapted/cost") < 0.5 * number("/defaults/cost"), "{found}");
+}
+
+#[test]
 fn adapt_says_if_a_tunable_gains_nothing_or_the_target_is_unreachable() {
     let place = place_of_the_guide();
     let tune = "tune raft-rs --file s.toml --scenario simulated --adapt --rate 500 --intervals 12 --tunable";

@@ -12,21 +12,24 @@ use super::course::{Cost, is_clearly_below};
 
 /// The number of equal steps from no linger to one that is as long as the target.
 const LINGER_STEPS: u32 = 16;
+/// Further lingers within the first step, because even a short one can save most flushes.
+const SHORT_LINGER_STEPS: [f64; 2] = [0.25, 0.5];
 /// Other tunables go up and down from their present value by this many factors of √2.
 const STEPS_EACH_WAY: i32 = 12;
 /// The middle of the ladder of a tunable whose present value is zero.
 const MIDDLE_FROM_ZERO: f64 = 4_096.0;
 /// After this many intervals at one value, the next cheaper one is tried again, because it may have missed by chance.
-const RETRY_AFTER: usize = 20;
-/// A value whose p99 exceeds this share of the target leaves no room for such a retry.
+const RETRY_AFTER: usize = 30;
+/// A value whose p99 exceeds this share of the target leaves no room for a retry.
 const NEAR_TARGET: f64 = 0.85;
-/// Medians of the response time that differ by less than this factor count as equal.
+/// Response times that differ by less than this factor count as equal.
 const SIMILAR: f64 = 1.5;
 
 /// Returns the values that a tunable may take, in ascending order. `start` is among them.
 pub(super) fn ladder(tunable: &Tunable, start: f64, target_ns: f64) -> Vec<f64> {
     let mut values: Vec<f64> = if tunable.role == Role::Linger && tunable.name.ends_with("_us") {
-        (0..LINGER_STEPS).map(|step| target_ns / 1e3 * f64::from(step) / f64::from(LINGER_STEPS)).collect()
+        let steps = (0..LINGER_STEPS).map(f64::from).chain(SHORT_LINGER_STEPS);
+        steps.map(|step| target_ns / 1e3 * step / f64::from(LINGER_STEPS)).collect()
     } else {
         let middle = if start > 0.0 { start } else { MIDDLE_FROM_ZERO };
         (-STEPS_EACH_WAY..=STEPS_EACH_WAY).map(|step| middle * 2_f64.powf(f64::from(step) / 2.0)).collect()
@@ -49,8 +52,10 @@ pub(super) struct Controller {
     rate_per_s: f64,
     /// The latest interval of each rung under that rate.
     seen: BTreeMap<usize, LiveInterval>,
-    /// The cost of that interval, for the rungs that met the target in it.
+    /// The cost of each rung in its latest interval that met the target.
     costs: BTreeMap<usize, f64>,
+    /// The number of misses of each rung under that rate.
+    misses: BTreeMap<usize, usize>,
 }
 
 impl Controller {
@@ -65,6 +70,7 @@ impl Controller {
             rate_per_s: 0.0,
             seen: BTreeMap::new(),
             costs: BTreeMap::new(),
+            misses: BTreeMap::new(),
         }
     }
 
@@ -74,39 +80,55 @@ impl Controller {
             self.rate_per_s = step.rate_per_s;
             self.seen.clear();
             self.costs.clear();
+            self.misses.clear();
             self.stayed = 0;
         }
         // An interval without requests says nothing.
-        if !step.interval.response_ns_p99.is_nan() {
-            self.seen.insert(self.rung, step.interval);
-            if step.interval.holds(self.target_ns) {
-                self.costs.insert(self.rung, self.cost.of([step].into_iter()));
-            } else {
-                self.costs.remove(&self.rung);
-            }
-            let next = self.next_rung();
-            self.stayed = if next == self.rung { self.stayed + 1 } else { 0 };
-            self.rung = next;
+        if step.interval.response_ns_p99.is_nan() {
+            return self.ladder[self.rung];
         }
+        if step.interval.holds(self.target_ns) {
+            self.costs.insert(self.rung, self.cost.of([step].into_iter()));
+        } else {
+            *self.misses.entry(self.rung).or_default() += 1;
+            if self.is_stall(&step.interval) {
+                return self.ladder[self.rung];
+            }
+        }
+        self.seen.insert(self.rung, step.interval);
+        let next = self.next_rung();
+        self.stayed = if next == self.rung { self.stayed + 1 } else { 0 };
+        self.rung = next;
         self.ladder[self.rung]
     }
 
+    /// Returns whether a miss is the first of the present rung, and far slower than the rung's previous interval.
+    fn is_stall(&self, miss: &LiveInterval) -> bool {
+        let is_far_faster =
+            |previous: &LiveInterval| SIMILAR * previous.response_ns_p99 < miss.response_ns_p99;
+        self.misses[&self.rung] == 1 && self.seen.get(&self.rung).is_some_and(is_far_faster)
+    }
+
     fn next_rung(&self) -> usize {
-        let Some(((&lowest, &of_lowest), (&highest, &of_highest))) =
-            self.costs.first_key_value().zip(self.costs.last_key_value())
-        else {
+        let holding =
+            || self.seen.iter().filter(|(_, interval)| interval.holds(self.target_ns)).map(|(&rung, _)| rung);
+        let Some((lowest, highest)) = holding().next().zip(holding().next_back()) else {
             return self.search_for_target();
         };
-        let (rung, gap, neighbour) = if is_clearly_below(of_lowest, of_highest) {
+        let ends = self.costs.values().next().zip(self.costs.values().next_back());
+        let (rung, gap, neighbour) = if ends.is_some_and(|(first, last)| is_clearly_below(*first, *last)) {
             (lowest, self.gap_below(lowest), lowest.saturating_sub(1))
         } else {
             (highest, self.gap_above(highest), (highest + 1).min(self.ladder.len() - 1))
         };
-        if self.stayed >= RETRY_AFTER && self.seen[&rung].holds(NEAR_TARGET * self.target_ns) {
+        // A value that has run only once gets its second try at the end of the search.
+        let has_run_once = self.misses.get(&neighbour) == Some(&1) && !self.costs.contains_key(&neighbour);
+        let is_due = self.stayed >= RETRY_AFTER || self.stayed == 1 && has_run_once;
+        if is_due && self.seen[&rung].holds(NEAR_TARGET * self.target_ns) {
             return neighbour;
         }
         // A single rung does not show which way is cheaper.
-        let probe = self.gap_below(lowest).next_back().filter(|_| lowest == highest);
+        let probe = self.gap_below(lowest).next_back().filter(|_| self.costs.len() == 1);
         middle(&gap).or(probe).unwrap_or(rung)
     }
 
@@ -220,14 +242,35 @@ mod tests {
         let rates = [[1.0; 10], [2.0; 10], [1.0; 10]].concat();
         let found = values(0.0, &rates, |index, value| value * 5.0 * rates[index]);
         assert_eq!([found[9], found[19], found[29]], [19.0, 9.0, 19.0]);
-        let found = values(0.0, &[1.0; 40], |index, value| if index == 1 { 900.0 } else { value * 5.0 });
-        assert!(found[12] < 12.0 && found[39] == 19.0, "{found:?}");
+        let found = values(0.0, &[1.0; 30], |index, value| if index == 1 { 900.0 } else { value * 5.0 });
+        assert!(found[2] < 12.0 && found[15..] == [19.0; 15], "{found:?}");
+    }
+
+    #[test]
+    fn a_value_that_has_missed_twice_is_seldom_tried() {
+        let is_too_large = |index, value| value > 7.0 && index < 70;
+        let found =
+            values(0.0, &[1.0; 120], |index, value| if is_too_large(index, value) { 200.0 } else { 50.0 });
+        assert_eq!(found[15..55].iter().filter(|value| **value != 7.0).count(), 1, "{found:?}");
+        assert_eq!(found[119], 24.0, "{found:?}");
+    }
+
+    #[test]
+    fn a_value_is_kept_after_one_stall_but_not_after_two_or_after_a_near_miss() {
+        let after = |misses: &[usize], miss_ns: f64| {
+            let is_missed = |index, value| value > 7.0 || misses.contains(&index);
+            values(0.0, &[1.0; 20], |index, value| if is_missed(index, value) { miss_ns } else { 80.0 })
+        };
+        assert_eq!(after(&[10], 200.0)[10..], [7.0; 10]);
+        assert_eq!(after(&[10, 12], 200.0)[13..], [6.0; 7]);
+        assert_eq!(after(&[10], 105.0)[11..], [6.0; 9]);
     }
 
     #[test]
     fn a_ladder_has_the_present_value_and_keeps_to_the_range() {
         let linger = ladder(&DriverOptions::LINGER, 700.0, 8e6);
-        assert_eq!((&linger[..4], linger.last()), (&[0.0, 500.0, 700.0, 1_000.0][..], Some(&7_500.0)));
+        assert_eq!(linger[..6], [0.0, 125.0, 250.0, 500.0, 700.0, 1_000.0]);
+        assert_eq!(linger.last(), Some(&7_500.0));
         let window = ladder(&Tunable::logarithmic("window_batches", (1.0, 20.0), 8.0), 8.0, 8e6);
         assert_eq!(window, [1.0, 2.0, 3.0, 4.0, 6.0, 8.0, 11.0, 16.0, 20.0]);
     }

@@ -21,6 +21,8 @@ use crate::trial::{LoadKind, SettingValues, Trial, TrialError, simulation_of};
 
 /// The most runs with a fixed value.
 const MAX_FIXED_RUNS: usize = 4;
+/// In real time the controller aims at this share of the target, because the p99 of one value varies between intervals.
+const AIM_IN_REAL_TIME: f64 = 0.8;
 
 /// An adapted run, with the runs that it is compared with. An interrupt leaves those out.
 #[derive(Debug, Serialize)]
@@ -248,8 +250,9 @@ impl<'a> Runner<'a> {
     fn adapted(&self, tunable: &Tunable) -> Result<Course, TuneError> {
         (self.progress)(format!("adapting {}", tunable.name));
         let start = self.start(tunable);
-        let mut controller =
-            Controller::new(self.ladder(tunable), start, self.options.target.below_ns, self.cost());
+        let share = if self.trial.is_virtual() { 1.0 } else { AIM_IN_REAL_TIME };
+        let aim_ns = share * self.options.target.below_ns;
+        let mut controller = Controller::new(self.ladder(tunable), start, aim_ns, self.cost());
         self.run(tunable, start, move |step| controller.update(step))
     }
 

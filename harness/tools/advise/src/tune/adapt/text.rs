@@ -41,7 +41,7 @@ impl Adaptation {
         let mut sentences: Vec<String> = (self.unreachable.iter())
             .map(|Unreachable { best, tunable }| {
                 format!(
-                    "{target} is unreachable at {} requests/s: the best p99 was {}, with {}.",
+                    "{target} is unreachable at {} requests/s: the best p99 was {}, with {}. Not every value was tried.",
                     count(best.rate_per_s),
                     in_unit(best.response_ns_p99, "ns"),
                     tunable.map_or("the defaults".into(), |tunable| format!("{tunable}={}", best.value))
@@ -77,7 +77,7 @@ impl Adaptation {
                 -0.01..=0.01 => format!("needs as many {cost} as {name}"),
                 _ => format!(
                     "needs {} {} {cost} than {name}",
-                    percent(change.abs()),
+                    percent(change.max(-0.99).abs()),
                     if change < 0.0 { "fewer" } else { "more" }
                 ),
             }
