@@ -1,4 +1,4 @@
-//! What a command knows of the sources of both sides.
+//! The knowledge of a command about the sources of both sides.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a comparison has learned about workloads, so that its later stages and the later tiers of a gate need not run them again.
+//! The surveys of workloads that a comparison keeps, so that its later stages and the later tiers of a gate need not run them again.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
