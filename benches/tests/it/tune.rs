@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use consensus_bench::calibration::WorkCosts;
 use consensus_bench::results::Better;
-use consensus_bench::run::Limits;
+use consensus_bench::run::{Limits, LiveLoad, live_real};
 use consensus_bench::scenario::{CostsConfig, ExactPlan, Measure, Scenario, StorageConfig};
 use consensus_bench::trial::{Goal, LoadKind, NOMINAL, SettingValues, Trial};
 use consensus_bench::tune::{Finalist, LiveOptions, Space, TuneOptions, conditions, live, search, tune};
@@ -311,36 +311,37 @@ fn in_real_time_a_value_follows_its_target_and_the_run_is_safe() {
             tunable: Some(tunable.into()),
             // No value meets this latency target, so the search goes down first.
             target: "p99<1ns".parse().unwrap(),
-            intervals: 6,
+            intervals: 12,
             interval_s: 0.05,
         };
         let run = live(&trial, &options).unwrap();
-        assert_eq!((run.intervals.len(), run.held), (6, 0.0), "{run}");
-        assert!(run.intervals[1].value < run.intervals[0].value, "{run}");
+        assert_eq!((run.intervals.len(), run.held), (12, 0.0), "{run}");
+        // The value stays after an interval in which no request ended.
+        let start = run.intervals[0].value;
+        let changed = run.intervals.iter().find(|interval| interval.value != start);
+        assert!(changed.is_some_and(|interval| interval.value < start), "{run}");
     }
 }
 
 #[test]
-fn adapted_value_takes_effect_in_real_time() {
+fn in_real_time_a_value_takes_effect_and_its_requests_count_for_its_own_interval() {
+    const LINGER_US: f64 = 200_000.0;
     let suite = consensus_bench_suite::suite();
     for protocol in ["raft-rs", "omnipaxos", "pbft", "abd"] {
-        let mut pair = suite.get(protocol).unwrap().pair(&Scenario::named("live"), Limits::default());
-        pair.settings.insert("linger_us".into(), 200_000.0);
-        let mut trial = Trial::of(pair, Goal::MinP99);
-        trial.load = LoadKind::Open { rate_per_s: 100.0 };
-        let options = LiveOptions {
-            tunable: Some("linger_us".into()),
-            // No value meets this latency target, so the value goes down.
-            target: "p99<1ns".parse().unwrap(),
-            intervals: 6,
-            interval_s: 0.4,
+        let pair = suite.get(protocol).unwrap().pair(&Scenario::named("live"), Limits::default());
+        // The linger is four times as long as an interval, and is switched on and off in turn.
+        let load =
+            LiveLoad { tunable: "linger_us", start: 0.0, rate_per_s: 200.0, intervals: 12, interval_s: 0.05 };
+        let folder = tempfile::tempdir().unwrap();
+        let intervals =
+            live_real(&pair, &load, folder.path(), Box::new(|last| LINGER_US - last.value)).unwrap();
+        // A stall of the machine can spoil any single interval, so one of each kind is enough.
+        let p99_us_with = |value: f64| {
+            let with_value = intervals[1..].iter().filter(move |interval| interval.value == value);
+            with_value.map(|interval| interval.response_ns_p99 / 1e3)
         };
-        let run = live(&trial, &options).unwrap();
-        let first = run.intervals[0];
-        let last = run.intervals[5];
-        assert!(last.value < 0.2 * first.value, "{run}");
-        // Requests wait for the linger, and for little else.
-        assert!(last.response_ns_p50 < 0.5 * first.response_ns_p50, "{run}");
+        assert!(p99_us_with(LINGER_US).any(|p99_us| p99_us >= LINGER_US), "{protocol}: {intervals:?}");
+        assert!(p99_us_with(0.0).any(|p99_us| p99_us < LINGER_US), "{protocol}: {intervals:?}");
     }
 }
 

@@ -7,6 +7,7 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
+use consensus_bench_load::load::PhaseRecord;
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Counters, Floors, SimulationSpec};
 use schemars::JsonSchema;
@@ -19,7 +20,7 @@ use crate::job::Job;
 use crate::measure::phase_metrics;
 
 /// A run is disturbed if the generator's p99 of lateness exceeds this time in more than a tenth of its intervals.
-const MAX_LATENESS_NS: f64 = 1e6;
+const MAX_LATENESS_NS: u64 = 1_000_000;
 
 /// A load, and the tunable that is changed during it.
 #[derive(Clone, Debug, PartialEq)]
@@ -79,6 +80,9 @@ pub struct LiveRecord {
 }
 
 /// Runs the load in real time. `adapt` chooses the tunable's next value after each interval.
+///
+/// Before the value changes, the load pauses until the open requests have ended. They are added to the interval that has just
+/// ended, so that no value is blamed for requests that waited under another. Under one value the load never pauses.
 pub fn live_real(
     job: &Job,
     plan: &LivePlan,
@@ -101,23 +105,22 @@ pub fn live_real(
             let phase =
                 Phase { kind: PhaseKind::Steady, duration_s: interval_s, requests: None, rate_per_s, ramp };
             let before = cluster.observe().total();
-            let record = clients.run(index as u64, &phase);
-            let metrics = phase_metrics(&record, Floors::without_cryptography(0.0, 0.0), 1);
-            let metric = |key: &Key| {
-                metrics.iter().find(|metric| metric.key == key).map_or(f64::NAN, |metric| metric.value)
+            let step_of = |record: &PhaseRecord| LiveStep {
+                interval: interval_of(record, index as f64 * interval_s, value),
+                rate_per_s,
+                commits: commits_of(record),
+                spent: cluster.observe().total() - before,
             };
-            late += usize::from(metric(metric::LATENESS_NS_P99) > MAX_LATENESS_NS);
-            let interval = LiveInterval {
-                from_s: index as f64 * interval_s,
-                value,
-                throughput_per_s: metric(metric::THROUGHPUT_PER_S),
-                response_ns_p50: metric(metric::RESPONSE_NS_P50),
-                response_ns_p99: metric(metric::RESPONSE_NS_P99),
-            };
-            let commits = interval.throughput_per_s * interval_s;
-            let step = LiveStep { interval, rate_per_s, commits, spent: cluster.observe().total() - before };
-            value = adapt(&step);
-            cluster.set_live(tunable, value)?;
+            let mut record = clients.run(index as u64, &phase);
+            late += usize::from(record.lateness.value_at_quantile(0.99) > MAX_LATENESS_NS);
+            let mut step = step_of(&record);
+            let next = adapt(&step);
+            if next != value {
+                record.tail = Some(clients.wait_for_tail());
+                step = step_of(&record);
+                cluster.set_live(tunable, next)?;
+            }
+            value = next;
             steps.push(step);
         }
         let of_generator =
@@ -126,11 +129,29 @@ pub fn live_real(
             .or_else(|| (late * 10 > steps.len()).then(of_generator));
         Ok((clients.finish(), LiveRecord { steps, disturbed }))
     })?;
-    // An interval lasts until its last request has ended.
+    // An interval may last until its last request has ended.
     let longest = Duration::from_secs_f64(2.0 * plan.interval_s) + job.plan.timeout();
     let limit = longest.mul_f64(plan.rates_per_s.len() as f64 + 2.0) + job.limits.start + job.limits.grace;
     let (tracker, record) = running.wait(limit).map_err(|error| stage.cause_of(error))?;
     record_if_safe(check_tracker(&stage, &tracker)?, record)
+}
+
+fn interval_of(record: &PhaseRecord, from_s: f64, value: f64) -> LiveInterval {
+    let metrics = phase_metrics(record, Floors::without_cryptography(0.0, 0.0), 1);
+    let metric =
+        |key: &Key| metrics.iter().find(|metric| metric.key == key).map_or(f64::NAN, |metric| metric.value);
+    LiveInterval {
+        from_s,
+        value,
+        throughput_per_s: metric(metric::THROUGHPUT_PER_S),
+        response_ns_p50: metric(metric::RESPONSE_NS_P50),
+        response_ns_p99: metric(metric::RESPONSE_NS_P99),
+    }
+}
+
+fn commits_of(record: &PhaseRecord) -> f64 {
+    let recorders = record.intervals.iter().map(|interval| &interval.recorder).chain(&record.tail);
+    recorders.map(|recorder| recorder.succeeded).sum::<u64>() as f64
 }
 
 /// Runs the load in virtual time, where each interval's requests end before the next interval begins.

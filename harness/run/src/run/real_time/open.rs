@@ -7,7 +7,7 @@ use consensus_bench_data::machine::{ThreadOwner, keep_to_cores_of};
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::{Arrivals, Phase};
 use consensus_bench_load::command_maker::CommandMaker;
-use consensus_bench_load::load::{OpenLoop, Pacer, PhaseRecord, RequestTracker, drain, run_phase};
+use consensus_bench_load::load::{OpenLoop, Pacer, PhaseRecord, Recorder, RequestTracker, drain, run_phase};
 use consensus_bench_load::progress::Progress;
 use protocol_core::Cluster;
 
@@ -94,6 +94,12 @@ impl OpenClients {
     /// Runs the phase with this number.
     pub fn run(&self, number: u64, phase: &Phase) -> PhaseRecord {
         run_phase(&self.pacer, &self.open_loop(number), phase)
+    }
+
+    /// Waits until every request has ended, and returns the record of those that ended after the last phase.
+    pub(crate) fn wait_for_tail(&self) -> Recorder {
+        drain(&self.pacer, &self.tracker);
+        self.tracker.turn(Recorder::new(self.load.timeout))
     }
 
     /// Waits until every request has ended.
