@@ -200,9 +200,11 @@ impl Acceptances {
         let quoted = |text: &str| toml::Value::from(printable(text)).to_string();
         // Entries for some of many failing schedules would not let the change pass.
         let are_few = violations.clone().count() <= MAX_PRINTED_FINDINGS;
+        let mut has_seed = false;
         for (_, found) in violations.filter(|_| are_few) {
             let protocol = found.row.protocol();
             let schedule = found.row.detail().unwrap_or_default();
+            has_seed |= schedule.contains("seed=");
             let is_unused = |line: &usize| {
                 let mut excuses =
                     tiers.iter().flat_map(|tier| &tier.findings).flat_map(|other| &other.excuse);
@@ -240,8 +242,10 @@ impl Acceptances {
             found.extend(undecided.map(|one| (Tier::Paired, one)));
             entries.push(entry_for(protocol, &found));
         }
+        // A protocol's seeds stop at its first violation that is not accepted.
+        let rest = if has_seed { " and go on to the later seeds, which may fail too" } else { "" };
         let to_paste = (!entries.is_empty()).then(|| Entry {
-            purpose: format!("to accept this, add to {FILE}, and give the reason"),
+            purpose: format!("to accept this{rest}, add to {FILE}, and give the reason"),
             text: entries.join("\n\n"),
         });
         let near = near.into_iter().map(|(line, why)| format!("{FILE}, line {line} nearly matches: {why}"));
@@ -385,6 +389,18 @@ mod tests {
         }
         let error = Acceptances::parse(&pasted.replace("179 %", "inf %"), "", &["a"]).err().unwrap();
         assert!(error.contains("up_to.idle.total_messages"), "{error}");
+    }
+
+    #[test]
+    fn the_printed_entry_of_a_seed_says_that_later_seeds_may_fail() {
+        let purpose = |row| {
+            let finding =
+                Finding { verdict: FindingVerdict::Unsafe, ..Finding::about(row, VerdictEffect::Block) };
+            let tiers = [TierReport { findings: vec![finding], ..empty_report(Tier::Safety) }];
+            Acceptances::default().advice(&tiers, &["a"]).1.unwrap().purpose
+        };
+        assert!(purpose("safety/a/wide_seed=7").contains("the later seeds, which may fail too"));
+        assert!(purpose("safety/a/split.schedule").starts_with("to accept this, add to"));
     }
 
     #[test]
