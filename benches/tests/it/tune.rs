@@ -346,6 +346,24 @@ fn in_real_time_a_value_takes_effect_and_its_requests_count_for_its_own_interval
 }
 
 #[test]
+fn in_real_time_an_interval_without_answers_misses_the_target() {
+    let suite = consensus_bench_suite::suite();
+    let mut pair = suite.get("raft-rs").unwrap().pair(&Scenario::named("live"), Limits::default());
+    pair.settings.insert("linger_us".into(), 500_000.0);
+    let mut trial = Trial::of(pair, Goal::MinP99);
+    trial.load = LoadKind::Open { rate_per_s: 200.0 };
+    let options = LiveOptions {
+        tunable: Some("max_inflight_messages".into()),
+        target: "p99<1ms".parse().unwrap(),
+        intervals: 12,
+        interval_s: 0.05,
+    };
+    let run = live(&trial, &options).unwrap();
+    let mut silent = run.intervals.iter().filter(|interval| interval.response_ns_p50.is_nan());
+    assert!(silent.any(|interval| interval.response_ns_p99 >= 50e6), "{run}");
+}
+
+#[test]
 fn what_does_not_change_live_is_refused_in_one_line() {
     let options = |tunable: Option<&str>| LiveOptions {
         tunable: tunable.map(Into::into),

@@ -181,6 +181,8 @@ fn adapt_says_if_it_had_too_few_intervals_or_requests() {
     assert!(text.contains("more `--intervals`") && !text.contains("Keep the defaults"), "{text}");
     let text = place.says(&format!("{tune} --rate 0.01"));
     assert!(text.contains("fewer than 20 requests") && !text.contains("NaN"), "{text}");
+    let chart = text.lines().find(|line| line.starts_with(" p99, defaults")).unwrap();
+    assert!(chart.chars().filter(|mark| ('▁'..='█').contains(mark)).count() < 10, "{text}");
 }
 
 #[test]

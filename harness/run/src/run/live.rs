@@ -68,6 +68,8 @@ pub struct LiveStep {
     pub commits: f64,
     /// The counts of all replicas.
     pub spent: Counters,
+    /// If no request ended, the least time in nanoseconds for which the oldest open request has waited. Otherwise it is zero.
+    pub unanswered_ns: f64,
 }
 
 /// The intervals of a run.
@@ -105,11 +107,18 @@ pub fn live_real(
             let phase =
                 Phase { kind: PhaseKind::Steady, duration_s: interval_s, requests: None, rate_per_s, ramp };
             let before = cluster.observe().total();
-            let step_of = |record: &PhaseRecord| LiveStep {
-                interval: interval_of(record, index as f64 * interval_s, value),
-                rate_per_s,
-                commits: commits_of(record),
-                spent: cluster.observe().total() - before,
+            let has_open_requests = clients.tracker.open() > 0;
+            let waited_ns = steps.last().map_or(0.0, |last: &LiveStep| last.unanswered_ns) + interval_s * 1e9;
+            let step_of = |record: &PhaseRecord| {
+                let interval = interval_of(record, index as f64 * interval_s, value);
+                let is_unanswered = has_open_requests && interval.response_ns_p99.is_nan();
+                LiveStep {
+                    interval,
+                    rate_per_s,
+                    commits: commits_of(record),
+                    spent: cluster.observe().total() - before,
+                    unanswered_ns: if is_unanswered { waited_ns } else { 0.0 },
+                }
             };
             let mut record = clients.run(index as u64, &phase);
             late += usize::from(record.lateness.value_at_quantile(0.99) > MAX_LATENESS_NS);
@@ -185,7 +194,8 @@ pub fn live_virtual(
         };
         let commits =
             record.response_ns.partition_point(|ns| u128::from(*ns) < job.plan.timeout().as_nanos()) as f64;
-        let step = LiveStep { interval, rate_per_s, commits, spent: cluster.observe().total() - before };
+        let spent = cluster.observe().total() - before;
+        let step = LiveStep { interval, rate_per_s, commits, spent, unanswered_ns: 0.0 };
         value = adapt(&step);
         steps.push(step);
     }

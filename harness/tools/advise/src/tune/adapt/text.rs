@@ -128,12 +128,14 @@ fn percent(share: f64) -> String {
     format!("{:.0} %", share * 100.0)
 }
 
-/// Returns a line of the chart. A full bar is `top`, and a value that reaches a `limit` is marked instead.
+/// Returns a line of the chart. A full bar is `top`, a value that reaches a `limit` is marked instead, and
+/// a missing value is blank.
 fn bars(steps: &[LiveStep], of: fn(&LiveStep) -> f64, limit: Option<f64>) -> String {
-    let highest = |steps: &[LiveStep]| steps.iter().map(of).fold(0.0, f64::max);
+    let highest = |steps: &[LiveStep]| steps.iter().map(of).fold(f64::NAN, f64::max);
     let top = limit.unwrap_or(highest(steps));
     let bar = |value: f64| match limit {
         Some(limit) if value >= limit => MISSED,
+        _ if value.is_nan() => ' ',
         _ => BARS[((value / top * BARS.len() as f64) as usize).min(BARS.len() - 1)],
     };
     steps.chunks(steps.len().div_ceil(CHART_WIDTH).max(1)).map(highest).map(bar).collect()
