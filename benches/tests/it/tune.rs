@@ -316,7 +316,7 @@ fn in_real_time_a_value_follows_its_target_and_the_run_is_safe() {
         };
         let run = live(&trial, &options).unwrap();
         assert_eq!((run.intervals.len(), run.held), (12, 0.0), "{run}");
-        // The value stays after an interval in which no request ended.
+        // The value stays after an interval in which a stalled generator has sent nothing.
         let start = run.intervals[0].value;
         let changed = run.intervals.iter().find(|interval| interval.value != start);
         assert!(changed.is_some_and(|interval| interval.value < start), "{run}");
@@ -329,38 +329,19 @@ fn in_real_time_a_value_takes_effect_and_its_requests_count_for_its_own_interval
     let suite = consensus_bench_suite::suite();
     for protocol in ["raft-rs", "omnipaxos", "pbft", "abd"] {
         let pair = suite.get(protocol).unwrap().pair(&Scenario::named("live"), Limits::default());
-        // The linger is four times as long as an interval, and is switched on and off in turn.
         let load =
-            LiveLoad { tunable: "linger_us", start: 0.0, rate_per_s: 200.0, intervals: 12, interval_s: 0.05 };
+            LiveLoad { tunable: "linger_us", start: 0.0, rate_per_s: 200.0, intervals: 13, interval_s: 0.05 };
+        // The linger is four times as long as an interval, and is switched off in every third one.
+        let mut values = [LINGER_US, LINGER_US, 0.0].into_iter().cycle();
         let folder = tempfile::tempdir().unwrap();
         let intervals =
-            live_real(&pair, &load, folder.path(), Box::new(|last| LINGER_US - last.value)).unwrap();
-        // A stall of the machine can spoil any single interval, so one of each kind is enough.
-        let p99_us_with = |value: f64| {
-            let with_value = intervals[1..].iter().filter(move |interval| interval.value == value);
-            with_value.map(|interval| interval.response_ns_p99 / 1e3)
-        };
-        assert!(p99_us_with(LINGER_US).any(|p99_us| p99_us >= LINGER_US), "{protocol}: {intervals:?}");
-        assert!(p99_us_with(0.0).any(|p99_us| p99_us < LINGER_US), "{protocol}: {intervals:?}");
+            live_real(&pair, &load, folder.path(), Box::new(move |_| values.next().unwrap())).unwrap();
+        // A stall of the machine can spoil any single interval, so one of the four repetitions is enough.
+        let p99_us_from =
+            |first: usize| intervals[first..].iter().step_by(3).map(|one| one.response_ns_p99 / 1e3);
+        assert!(p99_us_from(1).any(|p99_us| p99_us >= LINGER_US), "{protocol}: {intervals:?}");
+        assert!(p99_us_from(3).any(|p99_us| p99_us < LINGER_US), "{protocol}: {intervals:?}");
     }
-}
-
-#[test]
-fn in_real_time_an_interval_without_answers_misses_the_target() {
-    let suite = consensus_bench_suite::suite();
-    let mut pair = suite.get("raft-rs").unwrap().pair(&Scenario::named("live"), Limits::default());
-    pair.settings.insert("linger_us".into(), 500_000.0);
-    let mut trial = Trial::of(pair, Goal::MinP99);
-    trial.load = LoadKind::Open { rate_per_s: 200.0 };
-    let options = LiveOptions {
-        tunable: Some("max_inflight_messages".into()),
-        target: "p99<1ms".parse().unwrap(),
-        intervals: 12,
-        interval_s: 0.05,
-    };
-    let run = live(&trial, &options).unwrap();
-    let mut silent = run.intervals.iter().filter(|interval| interval.response_ns_p50.is_nan());
-    assert!(silent.any(|interval| interval.response_ns_p99 >= 50e6), "{run}");
 }
 
 #[test]

@@ -172,7 +172,7 @@ fn live_intervals(record: LiveRecord) -> Vec<LiveInterval> {
     record.steps.into_iter().map(|step| step.interval).collect()
 }
 
-/// Runs the load in real time. Before the value changes, the open requests end and are added to their interval.
+/// Runs the load in real time, where each interval's requests end before the next interval begins.
 pub fn live_real(
     pair: &Pair,
     load: &LiveLoad,

@@ -1,4 +1,7 @@
 //! Runs a load on one cluster while the caller changes a tunable between intervals.
+//!
+//! Each interval's requests end before the next interval begins, so a value is judged by exactly the requests that were
+//! sent under it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -68,8 +71,6 @@ pub struct LiveStep {
     pub commits: f64,
     /// The counts of all replicas.
     pub spent: Counters,
-    /// If no request ended, the least time in nanoseconds for which the oldest open request has waited. Otherwise it is zero.
-    pub unanswered_ns: f64,
 }
 
 /// The intervals of a run.
@@ -82,9 +83,6 @@ pub struct LiveRecord {
 }
 
 /// Runs the load in real time. `adapt` chooses the tunable's next value after each interval.
-///
-/// Before the value changes, the load pauses until the open requests have ended. They are added to the interval that has just
-/// ended, so that no value is blamed for requests that waited under another. Under one value the load never pauses.
 pub fn live_real(
     job: &Job,
     plan: &LivePlan,
@@ -107,29 +105,14 @@ pub fn live_real(
             let phase =
                 Phase { kind: PhaseKind::Steady, duration_s: interval_s, requests: None, rate_per_s, ramp };
             let before = cluster.observe().total();
-            let has_open_requests = clients.tracker.open() > 0;
-            let waited_ns = steps.last().map_or(0.0, |last: &LiveStep| last.unanswered_ns) + interval_s * 1e9;
-            let step_of = |record: &PhaseRecord| {
-                let interval = interval_of(record, index as f64 * interval_s, value);
-                let is_unanswered = has_open_requests && interval.response_ns_p99.is_nan();
-                LiveStep {
-                    interval,
-                    rate_per_s,
-                    commits: commits_of(record),
-                    spent: cluster.observe().total() - before,
-                    unanswered_ns: if is_unanswered { waited_ns } else { 0.0 },
-                }
-            };
             let mut record = clients.run(index as u64, &phase);
+            record.tail = Some(clients.wait_for_tail());
             late += usize::from(record.lateness.value_at_quantile(0.99) > MAX_LATENESS_NS);
-            let mut step = step_of(&record);
-            let next = adapt(&step);
-            if next != value {
-                record.tail = Some(clients.wait_for_tail());
-                step = step_of(&record);
-                cluster.set_live(tunable, next)?;
-            }
-            value = next;
+            let interval = interval_of(&record, index as f64 * interval_s, value);
+            let spent = cluster.observe().total() - before;
+            let step = LiveStep { interval, rate_per_s, commits: commits_of(&record), spent };
+            value = adapt(&step);
+            cluster.set_live(tunable, value)?;
             steps.push(step);
         }
         let of_generator =
@@ -138,7 +121,7 @@ pub fn live_real(
             .or_else(|| (late * 10 > steps.len()).then(of_generator));
         Ok((clients.finish(), LiveRecord { steps, disturbed }))
     })?;
-    // An interval may last until its last request has ended.
+    // An interval lasts until its last request has ended.
     let longest = Duration::from_secs_f64(2.0 * plan.interval_s) + job.plan.timeout();
     let limit = longest.mul_f64(plan.rates_per_s.len() as f64 + 2.0) + job.limits.start + job.limits.grace;
     let (tracker, record) = running.wait(limit).map_err(|error| stage.cause_of(error))?;
@@ -163,7 +146,7 @@ fn commits_of(record: &PhaseRecord) -> f64 {
     recorders.map(|recorder| recorder.succeeded).sum::<u64>() as f64
 }
 
-/// Runs the load in virtual time, where each interval's requests end before the next interval begins.
+/// Runs the load in virtual time. `adapt` chooses the tunable's next value after each interval.
 pub fn live_virtual(
     job: &Job,
     spec: &SimulationSpec,
@@ -194,8 +177,7 @@ pub fn live_virtual(
         };
         let commits =
             record.response_ns.partition_point(|ns| u128::from(*ns) < job.plan.timeout().as_nanos()) as f64;
-        let spent = cluster.observe().total() - before;
-        let step = LiveStep { interval, rate_per_s, commits, spent, unanswered_ns: 0.0 };
+        let step = LiveStep { interval, rate_per_s, commits, spent: cluster.observe().total() - before };
         value = adapt(&step);
         steps.push(step);
     }

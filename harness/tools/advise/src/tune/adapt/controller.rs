@@ -202,13 +202,7 @@ mod tests {
                 response_ns_p99: ns,
             };
             let spent = Counters { syncs: (1e3 * cost(value)) as u64, ..Counters::default() };
-            value = controller.update(&LiveStep {
-                interval,
-                rate_per_s,
-                commits: 1e3,
-                spent,
-                unanswered_ns: 0.0,
-            });
+            value = controller.update(&LiveStep { interval, rate_per_s, commits: 1e3, spent });
             interval.value
         };
         rates.iter().enumerate().map(next).collect()

@@ -81,11 +81,7 @@ impl SettledPhase {
 }
 
 impl Course {
-    pub(super) fn new(LiveRecord { mut steps, disturbed }: LiveRecord, target_ns: f64, cost: Cost) -> Course {
-        // An interval in which nothing is answered has no p99, but misses the target once its requests have waited that long.
-        for step in steps.iter_mut().filter(|step| step.unanswered_ns >= target_ns) {
-            step.interval.response_ns_p99 = step.unanswered_ns;
-        }
+    pub(super) fn new(LiveRecord { steps, disturbed }: LiveRecord, target_ns: f64, cost: Cost) -> Course {
         let settled = || phases(&steps).map(|phase| &phase[phase.len() / 2..]);
         let summarize = |settled: &[LiveStep]| {
             // An interval without requests neither meets nor misses the target.
@@ -161,35 +157,11 @@ fn quantile(values: impl Iterator<Item = f64>, share: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_run::run::LiveInterval;
-
     use super::*;
 
     fn course_at(cost: f64) -> Course {
         let phase = SettledPhase { rate_per_s: 500.0, value: 1.0, response_ns_p99: 1e6, held: 1.0 };
         Course { steps: Vec::new(), phases: vec![phase], cost, disturbed: None }
-    }
-
-    #[test]
-    fn an_interval_without_answers_misses_the_target_if_its_requests_have_waited_longer() {
-        let held = |unanswered_ns| {
-            let step = |response_ns, unanswered_ns| LiveStep {
-                interval: LiveInterval {
-                    from_s: 0.0,
-                    value: 1.0,
-                    throughput_per_s: 0.0,
-                    response_ns_p50: response_ns,
-                    response_ns_p99: response_ns,
-                },
-                rate_per_s: 500.0,
-                commits: 0.0,
-                spent: Default::default(),
-                unanswered_ns,
-            };
-            let steps = [step(1e6, 0.0), step(f64::NAN, unanswered_ns)].repeat(2);
-            Course::new(LiveRecord { steps, disturbed: None }, 20e6, Cost::FlushesPerCommit).phases[0].held
-        };
-        assert_eq!([0.0, 10e6, 250e6].map(held), [1.0, 1.0, 0.5]);
     }
 
     #[test]
