@@ -6,11 +6,13 @@ use consensus_bench_run::run::LiveStep;
 use consensus_bench_table::quantity::{NOTHING, count, in_unit};
 use consensus_bench_table::{Table, distinct, wrapped};
 
-use super::course::Course;
+use super::course::{Course, SettledPhase};
 use super::{Adaptation, Unreachable};
 
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const INTERRUPTED: &str = "The comparison with fixed values was interrupted.";
+const MISSED_BY_DEFAULTS: &str =
+    "The defaults missed the target where another run met it, which may be chance: raise `--intervals`.";
 /// The mark of an interval that missed the target.
 const MISSED: char = 'x';
 /// The most characters in a line of the chart.
@@ -55,6 +57,12 @@ impl Adaptation {
             let tried = self.tried.join(", ");
             sentences
                 .push(format!("Keep the defaults: adapting gains nothing under this load. Tried: {tried}."));
+            if !defaults.meets_target()
+                && self.unreachable.is_empty()
+                && defaults.phases.iter().all(SettledPhase::has_requests)
+            {
+                sentences.push(MISSED_BY_DEFAULTS.into());
+            }
             return sentences;
         }
         let against = |other: &Course, name: &str| {
@@ -175,5 +183,44 @@ impl Display for Adaptation {
         )?;
         let reasons = distinct(self.courses().filter_map(|(_, course)| course.disturbed.as_deref()));
         reasons.first().map_or(Ok(()), |reason| writeln!(f, " * Disturbed: {reason}."))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::course::Cost;
+    use super::*;
+    use crate::tune::LiveRun;
+
+    #[test]
+    fn defaults_that_miss_a_reachable_target_are_not_kept_without_a_warning() {
+        let warns = |held| {
+            let phase = SettledPhase { rate_per_s: 500.0, value: 0.0, response_ns_p99: 1e6, held };
+            let course = Course { steps: Vec::new(), phases: vec![phase], cost: 1.0, disturbed: None };
+            let run = LiveRun {
+                protocol: "a".into(),
+                scenario: "steady".into(),
+                place: "channel, 3 replicas".into(),
+                tunable: "linger_us".into(),
+                target: "p99<20ms".into(),
+                intervals: Vec::new(),
+                settled: true,
+                held,
+            };
+            let adaptation = Adaptation {
+                run,
+                tried: vec!["linger_us"],
+                matters: false,
+                cost: Cost::FlushesPerCommit,
+                target_ns: 20e6,
+                least_requests: 125.0,
+                adapted: course.clone(),
+                defaults: Some(course),
+                best_fixed: None,
+                unreachable: Vec::new(),
+            };
+            adaptation.result().iter().any(|sentence| sentence == MISSED_BY_DEFAULTS)
+        };
+        assert_eq!([1.0, 0.67].map(warns), [false, true]);
     }
 }
