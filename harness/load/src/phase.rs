@@ -82,4 +82,29 @@ impl Phase {
             self.duration_s = requests as f64 / self.rate_per_s;
         }
     }
+
+    /// Returns the number of intervals of the ramp, each of which has one rate. It is 1 without a ramp.
+    pub fn ramp_intervals(&self) -> f64 {
+        self.ramp.map_or(1.0, |ramp| (self.duration_s / ramp.interval_s).round().max(1.0))
+    }
+
+    /// Returns the rate of the last interval, if the rate rises after every interval.
+    pub fn last_rate_per_s(&self) -> f64 {
+        self.rate_per_s + self.ramp.map_or(0.0, |ramp| ramp.increment_per_s) * (self.ramp_intervals() - 1.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ramp_has_the_nearest_whole_number_of_intervals() {
+        for (duration_s, intervals, last_per_s) in [(2.2, 2.0, 110.0), (2.6, 3.0, 120.0), (0.3, 1.0, 100.0)] {
+            let ramp = Some(Ramp { increment_per_s: 10.0, interval_s: 1.0 });
+            let phase =
+                Phase { kind: PhaseKind::RampUp, duration_s, requests: None, rate_per_s: 100.0, ramp };
+            assert_eq!((phase.ramp_intervals(), phase.last_rate_per_s()), (intervals, last_per_s));
+        }
+    }
 }

@@ -318,7 +318,7 @@ struct Intervals {
 impl Intervals {
     fn for_phase(phase: &Phase) -> Self {
         let blocks = match phase {
-            Phase { ramp: Some(ramp), .. } => (phase.duration_s / ramp.interval_s).round().max(1.0),
+            Phase { ramp: Some(_), .. } => phase.ramp_intervals(),
             Phase { requests: Some(_), .. } => COUNTED_PHASE_INTERVALS,
             Phase { kind: PhaseKind::Recovery, .. } => RECOVERY_INTERVALS,
             _ => DEFAULT_INTERVALS,

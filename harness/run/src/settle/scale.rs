@@ -2,7 +2,7 @@
 //! overload a slower library from the start.
 
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
+use consensus_bench_data::scenario::{Phase, PhaseKind};
 use protocol_core::Order;
 
 /// A ramp ends at this multiple of the capacity.
@@ -54,11 +54,7 @@ pub(super) fn scaled(
 /// Returns the capacity that these phases are written for, and whether a faster protocol gets more load. Returns `None`
 /// for loads that are not scaled.
 fn needed_capacity(phases: &[Phase]) -> Option<(f64, bool)> {
-    let last_rate = |phase: &Phase| {
-        let rise = |ramp: Ramp| ramp.increment_per_s * ((phase.duration_s / ramp.interval_s).round() - 1.0);
-        phase.rate_per_s + phase.ramp.map_or(0.0, rise)
-    };
-    let highest = phases.iter().map(last_rate).max_by(f64::total_cmp)?;
+    let highest = phases.iter().map(Phase::last_rate_per_s).max_by(f64::total_cmp)?;
     match phases.iter().any(|phase| phase.ramp.is_some()) {
         true if phases.iter().any(|phase| phase.kind == PhaseKind::Stress) => {
             Some((highest / STRESS_OVERLOAD_FACTOR, true))

@@ -99,9 +99,7 @@ fn define_other_rates(first: &Row) -> String {
 /// Returns the ratio of the last rate to the first of a row's measured phase, or `None` if its load is constant.
 fn measured_ramp(row: &Row) -> Option<f64> {
     let phase = row.plan.phases.get(row.plan.measured_phase()?)?;
-    let ramp = phase.ramp?;
-    let rise = ramp.increment_per_s * ((phase.duration_s / ramp.interval_s).round() - 1.0);
-    Some(1.0 + rise.max(0.0) / phase.rate_per_s)
+    phase.ramp.map(|_| (phase.last_rate_per_s() / phase.rate_per_s).max(1.0))
 }
 
 /// Returns the steps of a row's ramp, which has none under a constant load.

@@ -77,12 +77,7 @@ impl Adaptation {
 /// Returns the rates that a scenario goes through: those of its open loops in virtual time, or the mean rate of each phase
 /// after the warm-up.
 pub(crate) fn rates_of_phases(plan: &Plan) -> Vec<f64> {
-    let mean_rate = |phase: &Phase| {
-        let rise = phase
-            .ramp
-            .map_or(0.0, |ramp| ramp.increment_per_s * ((phase.duration_s / ramp.interval_s).ceil() - 1.0));
-        phase.rate_per_s + rise / 2.0
-    };
+    let mean_rate = |phase: &Phase| phase.rate_per_s.midpoint(phase.last_rate_per_s());
     let mut rates: Vec<f64> = match &plan.work {
         Work::Exact(exact) => exact.rates_per_s.clone(),
         _ => plan.phases.iter().filter(|phase| phase.kind != PhaseKind::WarmUp).map(mean_rate).collect(),
