@@ -92,40 +92,63 @@ fn best_split(values: &[f64], ends: &[usize]) -> Option<Split> {
 
 /// Returns the split of a segment with the largest statistic (equations 6 and 7 of the paper). The left side has `left`
 /// values. The right side stops at `end`, because later values may belong to another change.
+///
+/// The *spread* of some values is the sum of their distances, divided by one less than their number. The paper's
+/// statistic equals 2 (`end` − 1) / `end` times the spread of both sides together, less the spread of each. So the best
+/// split for an end is the one with the least spread of its sides, and finding it takes no division.
 fn split_segment(segment: &[f64]) -> Option<Split> {
     let count = segment.len();
     // Sums of the distances within `segment[start..end]`, for each start, as the end moves on.
     let mut within = vec![0.0; count];
-    // Sums of the distances within `segment[..left]`, for each `left`.
-    let mut within_left = vec![0.0; count + 1];
+    // The spread of `segment[..left]` for each `left`, or infinity if that side is too short.
+    let mut left_spreads = vec![f64::INFINITY; count + 1];
+    // The factors that turn sums into spreads, for `count` values and ever fewer.
+    let factors: Vec<f64> = (0..count).map(|fewer| 1.0 / (count - fewer - 1).max(1) as f64).collect();
     let mut best: Option<Split> = None;
     for end in 1..=count {
-        let last = segment[end - 1];
         let mut to_last = 0.0;
-        for start in (0..end - 1).rev() {
-            to_last += (segment[start] - last).abs();
-            within[start] += to_last;
+        for (value, sum) in segment[..end].iter().zip(&mut within[..end]).rev() {
+            to_last += (value - segment[end - 1]).abs();
+            *sum += to_last;
         }
-        within_left[end] = within[0];
-        for left in FEWEST_BETWEEN..=end.saturating_sub(FEWEST_BETWEEN) {
-            let between = within[0] - within_left[left] - within[left];
-            let statistic = energy(left, end - left, within_left[left], within[left], between);
-            if statistic > 0.0 && best.is_none_or(|best| exceeds(statistic, best.statistic)) {
-                best = Some(Split { at: left, statistic });
-            }
+        let factors = &factors[count - end..];
+        if end < FEWEST_BETWEEN {
+            continue;
+        }
+        left_spreads[end] = within[0] * factors[0];
+        let lefts = end - FEWEST_BETWEEN + 1;
+        let statistic_of = |spread: f64| 2.0 * (end - 1) as f64 / end as f64 * (left_spreads[end] - spread);
+        let statistic =
+            statistic_of(least_spread(&left_spreads[..lefts], &within[..lefts], &factors[..lefts]));
+        if statistic > ROUNDING_TOLERANCE * left_spreads[end]
+            && best.is_none_or(|best| exceeds(statistic, best.statistic))
+        {
+            let is_as_good = |&left: &usize| {
+                !exceeds(statistic, statistic_of(left_spreads[left] + within[left] * factors[left]))
+            };
+            best = (0..lefts).find(is_as_good).map(|at| Split { at, statistic });
         }
     }
     best
 }
 
-/// Returns the scaled energy statistic of two samples of these sizes, from the sums of distances within each and
-/// between them.
-fn energy(left: usize, right: usize, within_left: f64, within_right: f64, between: f64) -> f64 {
-    let m = left as f64;
-    let n = right as f64;
-    let pairs = |count: f64| count * (count - 1.0) / 2.0;
-    let distance = 2.0 * between / (m * n) - within_left / pairs(m) - within_right / pairs(n);
-    m * n / (m + n) * distance
+/// Returns the least of `left_spreads[i] + right_sums[i] * factors[i]`. It keeps several minima, so that the processor
+/// can work on them at once.
+fn least_spread(left_spreads: &[f64], right_sums: &[f64], factors: &[f64]) -> f64 {
+    const LANES: usize = 4;
+    let mut least = [f64::INFINITY; LANES];
+    let whole = left_spreads.len() / LANES * LANES;
+    let chunks =
+        left_spreads.chunks_exact(LANES).zip(right_sums.chunks_exact(LANES)).zip(factors.chunks_exact(LANES));
+    for ((left, right), factor) in chunks {
+        for lane in 0..LANES {
+            let spread = left[lane] + right[lane] * factor[lane];
+            least[lane] = if spread < least[lane] { spread } else { least[lane] };
+        }
+    }
+    let rest =
+        (whole..left_spreads.len()).map(|index| left_spreads[index] + right_sums[index] * factors[index]);
+    rest.chain(least).fold(f64::INFINITY, f64::min)
 }
 
 /// Returns whether `statistic` exceeds `other` by more than a rounding error.
