@@ -140,9 +140,7 @@ fn entries_are_listed_shown_and_queried() {
     assert_eq!(ids, [2, 1]);
     assert_eq!(listed[1]["key"], "high_load/raft-rs/channel/memory");
     assert!(listed[1]["pinned"] == true && listed[1]["expires_unix_ms"].is_null());
-    let kept =
-        listed[0]["expires_unix_ms"].as_i64().unwrap() - listed[0]["recorded_unix_ms"].as_i64().unwrap();
-    assert_eq!(kept, 90 * 24 * 60 * 60 * 1_000);
+    assert!(listed[0]["pinned"] == false && listed[0]["expires_unix_ms"].is_null());
 
     let first = place.says("list --limit 1");
     assert!(first.contains("openraft") && !first.contains("raft-rs"), "{first}");
@@ -181,6 +179,7 @@ fn pins_decide_what_pruning_removes() {
     );
     assert_eq!(place.says("pin 2"), "entry 2 is kept until it is unpinned\n");
     assert_eq!(place.says("prune --older-than 0s"), "0 entries and 0 trials of `tune` removed\n");
+    assert_eq!(place.says("unpin 1"), "entry 1 is kept until it is pruned\n");
     assert_eq!(place.says("unpin 1 --keep-for 30d"), "entry 1 expires in 30days\n");
     let expires = place.json("show 1 --format json")["expires_unix_ms"].as_i64().unwrap();
     assert!(before(expires, std::time::Duration::from_secs(29 * 24 * 60 * 60)) > now_unix_ms());
@@ -245,4 +244,40 @@ fn every_command_explains_itself_with_an_example() {
         let help = place.says(&format!("{command} --help"));
         assert!(help.contains(&format!("Example: cargo consensus-bench history {command}")), "{help}");
     }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn reading_commands_give_the_same_answers_in_a_full_and_in_a_read_only_home() {
+    if !skip::succeeds("unshare -rm mount -t tmpfs tmpfs /tmp") {
+        return skip::unavailable("this user can't mount a file system in a namespace");
+    }
+    let scenario = "[[scenario]]\nname = 'a'\n\
+                    measure = { kind = 'exact', replicas = [3], clients = [1, 16], commits = 64, recovery = false }";
+    let place = Place::with("s.toml", scenario);
+    place.says("run --file s.toml --protocol raft-rs --set largest_proposal_commands=1");
+    let script = r#"
+        set -e
+        answers() {
+            for command in recommend 'history list' 'history trend' 'report --format json'; do "$0" $command; done
+            "$0" model raft-rs --format json
+            cat "$("$0" report | sed 's/^report: //')" | grep -c '</html>'
+        }
+        mv home stored && mkdir home && mount -t tmpfs -o size=8m tmpfs home && cp -r stored/. home
+        answers > usual
+        cat /dev/zero > home/filler || answers > full
+        mount -o remount,ro home && answers > read-only
+    "#;
+    let output = Command::new("unshare")
+        .args(["-rm", "sh", "-c", script, env!("CARGO_BIN_EXE_consensus-bench")])
+        .current_dir(place.path())
+        .env("CONSENSUS_BENCH_HOME", place.home())
+        .env("TMPDIR", place.path())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    let [usual, full, read_only] =
+        ["usual", "full", "read-only"].map(|file| std::fs::read_to_string(place.path().join(file)).unwrap());
+    assert!(usual.contains("largest_proposal_commands") && usual.contains("a/raft-rs"), "{usual}");
+    assert_eq!((&full, &read_only), (&usual, &usual));
 }

@@ -36,8 +36,7 @@ impl History {
     /// Records a result. `run` supplies the run id, the commit and the machine; its own list of results is ignored. The
     /// entry is durable when this function returns.
     ///
-    /// Expired entries are removed in the same transaction, so a history that is never pruned explicitly does not grow
-    /// forever. Finding them takes one index lookup.
+    /// Entries whose lifetime is over are removed in the same transaction.
     pub fn record(
         &mut self,
         run: &RunResults,
@@ -77,7 +76,7 @@ impl History {
     /// Lets an entry expire after `keep_for`. The time counts from now rather than from the recording, because an old
     /// entry would otherwise expire immediately.
     pub fn unpin(&mut self, id: EntryId, keep_for: Duration) -> Result<(), HistoryError> {
-        self.0.unpin(id, keep_for)
+        self.0.unpin(id, Some(keep_for))
     }
 
     /// Removes entries and trials, and returns their numbers. The file does not shrink; later entries reuse the space.
@@ -156,7 +155,7 @@ impl History {
     }
 
     /// Returns the series, on any machine and in any namespace, whose conditions equal those of `like`. `limit` is the
-    /// number of newest entries of its protocol and scenario to read.
+    /// number of newest entries of its protocol, scenario and settings to read.
     #[doc(hidden)]
     pub fn series_like(
         &self,
@@ -164,7 +163,14 @@ impl History {
         limit: Option<u32>,
         options: &SeriesOptions,
     ) -> Result<Vec<Series>, HistoryError> {
-        self.0.series_like(&like.into(), limit, options).map(convert)
+        let metrics = options.metric.as_deref().into_iter().collect();
+        let lookback = history::Lookback {
+            metrics,
+            with_disturbed: options.with_disturbed,
+            before_unix_ms: None,
+            limit,
+        };
+        self.0.series_like(&like.into(), &lookback).map(convert)
     }
 
     /// Returns the series with at most the `most` newest observations each, and each series' number of older
@@ -193,7 +199,7 @@ impl History {
         self.0.export_each(filter, format, write)
     }
 
-    /// Records a trial, and removes expired entries and trials in the same transaction.
+    /// Records a trial.
     pub fn record_trial(
         &mut self,
         conditions: &TrialConditions,

@@ -118,7 +118,10 @@ impl Recommend {
             Some(folder) => write(folder, advice).map_err(Failure::from),
             None => Ok(()),
         };
-        keep(&advice)?;
+        // The advice can be computed again, so it is given even if the home is read-only or full.
+        if let Err(failure) = keep(&advice) {
+            note!("the advice is not stored with its run: {}", failure.message);
+        }
         if tried.is_ok() && !interrupt::requested() {
             *tried = self.verify_first(suite, rows, &background, &mut advice, keep);
         }
@@ -138,6 +141,9 @@ impl Recommend {
         let mut left = self.verify.unwrap_or(0);
         for index in 0..advice.recommendations.len() {
             let one = &advice.recommendations[index];
+            if left == 0 || !self.is_selected(suite, &one.protocol) {
+                continue;
+            }
             let is_advised = |row: &Row| {
                 let known = |name: &str| suite.get(name).ok().map(|one| one.protocol.descriptor());
                 let own = advise(std::slice::from_ref(row), known, background);
@@ -147,8 +153,7 @@ impl Recommend {
                 (&row.protocol, &row.plan.name) == (&one.protocol, &one.scenario)
                     && (row.variant.is_empty() || is_advised(row))
             };
-            let is_next = left > 0 && self.is_selected(suite, &one.protocol);
-            let Some(row) = rows.iter().find(measured).filter(|_| is_next) else { continue };
+            let Some(row) = rows.iter().find(measured) else { continue };
             let Some(job) = job_of_row(row, one.cell.as_ref(), suite, Default::default()) else {
                 continue;
             };

@@ -37,7 +37,7 @@ pub(super) struct ReportCommand {
     format: ReportFormat,
     /// Output file, `-` for standard output. Text goes to standard output by default. A page goes to `report.html` in
     /// the run's folder (beside the runs for a whole `cargo bench`), to `compare.html` in the head's folder for two runs,
-    /// and to `together.html` beside the runs for combined runs or a baseline
+    /// and to `together.html` beside the runs for combined runs or a baseline. If that fails, it goes to the temporary folder
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Also writes the data of every chart to this folder, as CSV and JSON; the base gets the subfolder A, and the head B
@@ -79,11 +79,9 @@ impl ReportCommand {
             },
             [one] => self.show_single(&store, load(&store, one)?),
             several => {
-                let parts: Vec<Material> =
-                    several.iter().map(|run| load(&store, run)).collect::<Result<_, _>>()?;
-                let given = parts.iter().flat_map(Material::results).count();
-                let together = Material::together(parts);
-                if let replaced @ 1.. = given - together.results().count() {
+                let (together, replaced) =
+                    Material::load_together(&store, several).map_err(Failure::no_run)?;
+                if replaced > 0 {
                     note!("{} replaced by the same row of a later run", counted(replaced, "row"));
                 }
                 self.show_single(&store, together)
@@ -101,10 +99,7 @@ impl ReportCommand {
             self.write_data(material, folder)?;
         }
         match self.format {
-            ReportFormat::Html => {
-                let path = self.output.as_deref().unwrap_or(path);
-                self.write(&page_at(material, path), path)?;
-            }
+            ReportFormat::Html => self.write_page(|path| page_at(material, path), path)?,
             ReportFormat::Text => {
                 // A file gets no colours, even if standard output is a terminal.
                 let colours = self.output_file().is_none() && terminal::colours();
@@ -137,7 +132,7 @@ impl ReportCommand {
         }
         let comparison = compare_rows(&a.recorded(), &b.recorded());
         let path = self.page_path(store, &b).with_file_name("compare.html");
-        self.write(&compare_page(&a, &b, &comparison), self.output.as_ref().unwrap_or(&path))?;
+        self.write_page(|_| compare_page(&a, &b, &comparison), &path)?;
         Ok(EXIT_OK)
     }
 
@@ -154,6 +149,22 @@ impl ReportCommand {
                 store.home.join(COMBINED_FILE)
             }
         }
+    }
+
+    /// Writes a page to `--output`, or else to its `usual` path. If that is read-only or full, the page gets a new file
+    /// in the temporary folder. `page_for` returns the page for a path, because its links are relative.
+    fn write_page(&self, page_for: impl Fn(&Path) -> String, usual: &Path) -> Result<(), Failure> {
+        if let Some(path) = &self.output {
+            return self.write(&page_for(path), path);
+        }
+        let Err(failure) = self.write(&page_for(usual), usual) else { return Ok(()) };
+        let Ok(mut spare) = tempfile::Builder::new().prefix("report-").suffix(".html").tempfile() else {
+            return Err(failure);
+        };
+        note!("{}", failure.message);
+        self.write(&page_for(spare.path()), spare.path())?;
+        spare.disable_cleanup(true);
+        Ok(())
     }
 
     fn write(&self, page: &str, path: &Path) -> Result<(), Failure> {

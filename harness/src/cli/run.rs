@@ -91,10 +91,10 @@ pub(super) struct Run {
     /// Namespace of the results in the history; by default CONSENSUS_BENCH_NAMESPACE, or `default`
     #[arg(long, value_name = "NAME", help_heading = help::HISTORY)]
     namespace: Option<String>,
-    /// Lifetime of the results in the history, as in 365d; by default CONSENSUS_BENCH_KEEP_FOR, or 90d
+    /// Lifetime of the results in the history, as in 365d; by default CONSENSUS_BENCH_KEEP_FOR, or unlimited
     #[arg(long, value_name = "AGE", conflicts_with = "pin", help_heading = help::HISTORY)]
     keep_for: Option<String>,
-    /// Keeps the results in the history permanently
+    /// Protects the results in the history from expiring and from `history prune`
     #[arg(long, help_heading = help::HISTORY)]
     pin: bool,
     /// Keeps the results out of the history

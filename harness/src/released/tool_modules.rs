@@ -129,10 +129,11 @@ pub mod gate {
 #[doc(hidden)]
 pub mod history {
     pub use consensus_bench_history::{
-        DEFAULT_NAMESPACE, DEFAULT_RETENTION, DEFAULT_SIGNIFICANCE, Direction, EntryId, ExportFormat, Filter,
-        HistoryError, KEEP_FOR_VARIABLE, LevelChange as Change, MOST_OBSERVATIONS, MetricPoint as Point,
+        DEFAULT_NAMESPACE, DEFAULT_SIGNIFICANCE, Direction, EntryId, ExportFormat, Filter, HistoryError,
+        KEEP_FOR_VARIABLE, LevelChange as Change, MOST_OBSERVATIONS, MetricPoint as Point,
         NAMESPACE_VARIABLE, Observation, Prune, Pruned, Retention, SeriesOptions, Summary, TRIAL_RETENTION,
-        TrialConditions, TrialEntry, before, check_namespace, now_unix_ms, timestamp,
+        TrialConditions, TrialEntry, UNASKED_LIFETIME as DEFAULT_RETENTION, before, check_namespace,
+        now_unix_ms, timestamp,
     };
     pub use consensus_bench_released::history::{
         AllSeries, Entry, History, Series, Trend, Trends, metrics_of,

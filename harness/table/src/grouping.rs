@@ -1,7 +1,7 @@
 //! Groups rows into tables. The rows of a table may have rates and sizes that suit each protocol, but must have had the
 //! same events.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 use consensus_bench_data::row::Row;
@@ -19,7 +19,7 @@ pub fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
 /// name.
 pub fn share_a_table(a: &Row, b: &Row) -> bool {
     let kind = |row: &Row| (discriminant(&row.plan.work), row.plan.work.is_virtual(), row.topic());
-    a.plan.name == b.plan.name && kind(a) == kind(b) && a.had_same_events(b)
+    a.plan.name == b.plan.name && kind(a) == kind(b) && (a.plan.work == b.plan.work || a.had_same_events(b))
 }
 
 /// Groups rows into tables, in order of first appearance. `also` is an additional condition for two rows to share a
@@ -28,17 +28,37 @@ pub fn by_table<'a>(
     rows: impl IntoIterator<Item = &'a Row>,
     also: impl Fn(&Row, &Row) -> bool,
 ) -> Vec<Vec<&'a Row>> {
+    let rows: Vec<&Row> = rows.into_iter().collect();
     let mut tables: Vec<Vec<&Row>> = Vec::new();
-    for row in rows {
-        let fits = |table: &&mut Vec<&Row>| {
-            table.iter().all(|other| share_a_table(other, row)) && also(table[0], row)
-        };
-        match tables.iter_mut().find(fits) {
-            Some(table) => table.push(row),
-            None => tables.push(vec![row]),
-        }
+    for (row, table) in rows.iter().zip(table_numbers(&rows, also)) {
+        tables.resize(tables.len().max(table + 1), Vec::new());
+        tables[table].push(row);
     }
     tables
+}
+
+/// Returns the index of each row's table in the result of [`by_table`].
+pub fn table_numbers(rows: &[&Row], also: impl Fn(&Row, &Row) -> bool) -> Vec<usize> {
+    // For each table, one row for each work in it. Its other rows would give the same answers.
+    let mut samples: Vec<Vec<&Row>> = Vec::new();
+    let mut by_scenario: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    let mut numbers = Vec::new();
+    for &row in rows {
+        let namesakes = by_scenario.entry(&row.plan.name).or_default();
+        let fitting = namesakes.iter().copied().find(|&table| {
+            samples[table].iter().all(|other| share_a_table(other, row)) && also(samples[table][0], row)
+        });
+        let table = fitting.unwrap_or(samples.len());
+        if fitting.is_none() {
+            namesakes.push(table);
+            samples.push(Vec::new());
+        }
+        if samples[table].iter().all(|other| other.plan.work != row.plan.work) {
+            samples[table].push(row);
+        }
+        numbers.push(table);
+    }
+    numbers
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ pub use disks::DiskSights;
 pub use faults::faults_not_measured;
 pub use machines::describe_machine;
 pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
-pub use names::{name_among, variant_among};
+pub use names::{name_among, variant_among, variants};
 pub use numbers::{QUEUEING_MARK, legend, response_notes};
 pub use ranking::ranking_table;
 pub use scalability::scalability_table;
@@ -61,7 +61,7 @@ pub use {
     answer::{Answer, Grid, WIDE_MARK, describe_conditions, shows_measured_phase},
     faults::fault_names,
     full::full_tables,
-    grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table},
+    grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table, table_numbers},
     layout::{Headline, Layout, is_rising},
     leaderless::{had_no_leader, leaderless_note},
     machines::machines_note,

@@ -37,6 +37,13 @@ pub fn variant_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> Vec<S
     differences(&with_namesakes(all, row)).iter().filter_map(Difference::of_first).collect()
 }
 
+/// Returns the [variant](variant_among) of each row among all of them, in time linear in their number. The rows have
+/// one protocol and one scenario.
+pub fn variants(rows: &[&Row]) -> Vec<Vec<String>> {
+    let differences = differences(rows);
+    (0..rows.len()).map(|index| differences.iter().filter_map(|one| one.of_row(index)).collect()).collect()
+}
+
 /// Returns a row's protocol with what a sweep has varied in it, for tables that have the network in their heading.
 pub(crate) fn name_with_variant(row: &Row) -> String {
     [std::slice::from_ref(&row.protocol), &row.variant].concat().join(" ")
@@ -67,7 +74,11 @@ impl Difference {
     }
 
     fn of_first(&self) -> Option<String> {
-        Some(format!("{}={}", self.name, self.values[0].as_ref()?))
+        self.of_row(0)
+    }
+
+    fn of_row(&self, index: usize) -> Option<String> {
+        Some(format!("{}={}", self.name, self.values[index].as_ref()?))
     }
 
     /// Returns the most characters that it adds to a name.

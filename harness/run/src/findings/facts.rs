@@ -122,15 +122,22 @@ pub struct TopFunctions {
     pub allocations: Vec<Evidence>,
 }
 
-/// Information beyond the results of a run: its profiles and the history.
+/// Information beyond the results of a run: its profiles and the history. Each map has a row's [key](Background::key).
 #[derive(Clone, Debug, Default)]
 pub struct Background {
-    /// Shares of CPU time by kind of work, by protocol and scenario, from the profiles in the run's folder.
+    /// Shares of CPU time by kind of work, from the profiles in the run's folder.
     pub work_shares: BTreeMap<(String, String), BTreeMap<String, f64>>,
-    /// The functions that the profiles point to, by protocol and scenario.
+    /// The functions that the profiles point to.
     pub places: BTreeMap<(String, String), TopFunctions>,
-    /// Medians of earlier runs' metrics, by protocol and scenario.
+    /// Medians of earlier runs' metrics.
     pub usual: BTreeMap<(String, String), BTreeMap<String, f64>>,
+}
+
+impl Background {
+    /// Returns the row's full name and its scenario, which tell it from the other rows of its run.
+    pub fn key(row: &Row) -> (String, String) {
+        (row.row_name(), row.plan.name.clone())
+    }
 }
 
 impl Facts {
@@ -148,7 +155,7 @@ impl Facts {
         descriptor: Option<&Descriptor>,
         background: &Background,
     ) -> Vec<Facts> {
-        let key = (row.protocol.clone(), row.plan.name.clone());
+        let key = Background::key(row);
         let known = Facts {
             work_shares: background.work_shares.get(&key).cloned().unwrap_or_default(),
             places: background.places.get(&key).cloned().unwrap_or_default(),

@@ -1,6 +1,8 @@
 //! Turns results into advice. Rules examine every result, and their findings are ranked by the possible gain from a
 //! fix. These are pure functions.
 
+use std::collections::BTreeMap;
+
 use consensus_bench_data::results::{
     Advice, Bottleneck, Confidence, Outcome, Recommendation, Resource, Severity, Status, Symptom, Withheld,
 };
@@ -116,19 +118,24 @@ pub fn is_defect(symptom: &Symptom) -> bool {
 
 /// Copies the trial results from earlier advice on the same run.
 pub fn carry_over(before: &Advice, advice: &mut Advice) {
+    let mut earlier: BTreeMap<String, Vec<&Recommendation>> = BTreeMap::new();
+    for one in &before.recommendations {
+        earlier.entry(subject_of(one)).or_default().push(one);
+    }
     for one in &mut advice.recommendations {
-        let same = |other: &&Recommendation| {
-            (&other.rule, &other.protocol, &other.scenario, &other.cell, &other.change)
-                == (&one.rule, &one.protocol, &one.scenario, &one.cell, &one.change)
-        };
         // The rows of a sweep may get the same change, and then only their reasons differ.
-        let alike: Vec<_> = before.recommendations.iter().filter(same).collect();
+        let Some(alike) = earlier.get(&subject_of(one)) else { continue };
         if let Some(tried) = alike.iter().find(|other| alike.len() == 1 || other.reason == one.reason) {
             one.status = tried.status.clone();
             one.evidence.retain(|seen| !measured::is_from_trial(seen));
             one.evidence.extend(tried.evidence.iter().filter(|seen| measured::is_from_trial(seen)).cloned());
         }
     }
+}
+
+/// Returns what a recommendation changes and where, as a key.
+fn subject_of(one: &Recommendation) -> String {
+    format!("{:?}", (&one.rule, &one.protocol, &one.scenario, &one.cell, &one.change))
 }
 
 /// Sorts by the possible gain times the confidence. An overloaded generator comes first, and then costs that grow.

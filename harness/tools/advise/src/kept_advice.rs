@@ -13,15 +13,18 @@ use consensus_bench_run::findings::{Background, TopFunctions};
 use consensus_bench_stats::median;
 use consensus_bench_store::Store;
 
-use consensus_bench_history::{Filter, History, SeriesOptions};
+use consensus_bench_history::{History, Lookback};
 use consensus_bench_profile::{
-    AllocationSite, Attribution, CodePlace, CpuShare, FoundProfile, WorkCategory, allocations_of, profiles_of,
+    AllocationSite, Attribution, CodePlace, CpuShare, FoundAllocations, FoundProfile, WorkCategory,
+    allocations_of, profiles_of,
 };
 
 /// The number of functions that are named for each kind of work.
 const MAX_FUNCTIONS_PER_KIND: usize = 3;
 /// The minimum number of earlier runs whose median counts as the usual value.
 const MIN_EARLIER_RUNS: usize = 3;
+/// The maximum number of earlier runs that are read for a row.
+const MAX_EARLIER_RUNS: u32 = 20;
 
 /// The name of the file with a run's advice, in the run's folder.
 pub const ADVICE_FILE: &str = "advice.json";
@@ -46,49 +49,55 @@ pub fn read(folder: &Path) -> Result<Option<Advice>, FileError> {
     Ok(Some(advice))
 }
 
-/// Gathers the context of a run from its profiles and the history. Disturbed profiles are ignored.
+/// Gathers the context of each row of a run from its profiles and the history. Disturbed profiles are ignored.
 pub fn background_of(folder: &Path, run: &Run, store: &Store) -> Background {
     let mut background = Background::default();
-    for found in usable_profiles(run, folder, store) {
-        let profile = found.attribution;
-        if profile.disturbed.is_empty() {
-            let key = (profile.profiled.protocol.clone(), profile.profiled.scenario.clone());
-            let source = code_advice::source(&found.files, &profile);
-            // If the profile has per-function costs, the advice on code is given separately.
-            let protocol = match found.files.places() {
-                Ok(Some(places)) => costliest_functions(&places, &source),
-                _ => {
-                    let shares = profile.kinds.iter().map(|kind| (kind.of.name().to_string(), kind.lower));
-                    background.work_shares.insert(key.clone(), shares.collect());
-                    functions_of_kinds(
-                        &profile,
-                        &[WorkCategory::ProtocolLogic, WorkCategory::Encoding],
-                        &source,
-                    )
-                }
-            };
-            let places = TopFunctions {
-                protocol,
-                encoding: functions_of_kinds(&profile, &[WorkCategory::Encoding], &source),
-                allocations: Vec::new(),
-            };
-            background.places.insert(key, places);
+    let profiles = usable_profiles(run, folder, store);
+    let allocations = allocations_of(run, folder, store);
+    // The history only refines the advice that the counts give anyway, so an unreadable one is left out.
+    let history = History::open_existing(&store.history_path()).ok().flatten();
+    for row in &run.rows {
+        let key = Background::key(row);
+        let profile = profiles.iter().find(|found| found.attribution.profiled.is_of(row));
+        if let Some(found) = profile.filter(|found| found.attribution.disturbed.is_empty()) {
+            add_profile(&mut background, &key, found);
+        }
+        if let Some(found) = allocations.iter().find(|found| found.sites.profiled.is_of(row)) {
+            background.places.entry(key.clone()).or_default().allocations = allocation_sites(found);
+        }
+        if let Some(history) = &history {
+            background.usual.insert(key, usual_allocations(history, run, row));
         }
     }
-    for found in allocations_of(run, folder, store) {
-        let place = |site: &AllocationSite| Evidence {
-            what: site.function.clone(),
-            value: site.allocations_per_commit,
-            threshold: None,
-            unit: "allocations/commit".into(),
-            source: format!("profile of allocations {}", found.run),
-        };
-        let key = (found.sites.profiled.protocol.clone(), found.sites.profiled.scenario.clone());
-        let sites = found.sites.beside_harness().take(MAX_FUNCTIONS_PER_KIND).map(place);
-        background.places.entry(key).or_default().allocations = sites.collect();
-    }
-    background.usual = usual_allocations(run, store);
     background
+}
+
+fn add_profile(background: &mut Background, key: &(String, String), found: &FoundProfile) {
+    let profile = &found.attribution;
+    let source = code_advice::source(&found.files, profile);
+    // If the profile has per-function costs, the advice on code is given separately.
+    let protocol = match found.files.places() {
+        Ok(Some(places)) => costliest_functions(&places, &source),
+        _ => {
+            let shares = profile.kinds.iter().map(|kind| (kind.of.name().to_string(), kind.lower));
+            background.work_shares.insert(key.clone(), shares.collect());
+            functions_of_kinds(profile, &[WorkCategory::ProtocolLogic, WorkCategory::Encoding], &source)
+        }
+    };
+    let encoding = functions_of_kinds(profile, &[WorkCategory::Encoding], &source);
+    background.places.insert(key.clone(), TopFunctions { protocol, encoding, allocations: Vec::new() });
+}
+
+/// Returns the functions that allocate most.
+fn allocation_sites(found: &FoundAllocations) -> Vec<Evidence> {
+    let place = |site: &AllocationSite| Evidence {
+        what: site.function.clone(),
+        value: site.allocations_per_commit,
+        threshold: None,
+        unit: "allocations/commit".into(),
+        source: format!("profile of allocations {}", found.run),
+    };
+    found.sites.beside_harness().take(MAX_FUNCTIONS_PER_KIND).map(place).collect()
 }
 
 /// Returns advice on code, based on the profiles that match a run.
@@ -138,35 +147,25 @@ fn functions_of_kinds(profile: &Attribution, kinds: &[WorkCategory], source: &st
     profile.functions_of(kinds).take(MAX_FUNCTIONS_PER_KIND).map(place).collect()
 }
 
-/// Returns the median allocations per commit of earlier undisturbed runs with the same scenario and settings, in
-/// virtual time for each combination. The result is empty if the history cannot be read, because the history only
-/// refines the advice that the counts give anyway.
-fn usual_allocations(run: &Run, store: &Store) -> BTreeMap<(String, String), BTreeMap<String, f64>> {
-    let Ok(Some(history)) = History::open_existing(&store.history_path()) else {
+/// Returns the median allocations per commit of the last undisturbed runs before `run` that have the row's work and
+/// settings, in virtual time for each combination.
+fn usual_allocations(history: &History, run: &Run, row: &Row) -> BTreeMap<String, f64> {
+    let keys = row.metrics.iter().map(|metric| &metric.key);
+    let metrics: Vec<&str> =
+        keys.filter(|key| key.is(metric::ALLOCATIONS_PER_COMMIT)).map(Key::name).collect();
+    if metrics.is_empty() {
         return BTreeMap::new();
-    };
-    let options = SeriesOptions::default();
-    let of = |row: &Row| {
-        let protocol = row.protocol.clone();
-        let scenario = row.plan.name.clone();
-        let key = (protocol.clone(), scenario.clone());
-        let filter = Filter { protocol: Some(protocol), scenario: Some(scenario), ..Filter::default() };
-        let all = history.series(&filter, &options).ok()?.series;
-        let alike = all.iter().filter(|one| {
-            Key::parse(&one.metric).is(metric::ALLOCATIONS_PER_COMMIT)
-                && (&one.scenario, &one.settings) == (&row.plan, &row.settings)
-        });
-        let mut by_metric: BTreeMap<String, Vec<f64>> = BTreeMap::new();
-        for one in alike {
-            let earlier = one.observations.iter().filter(|seen| seen.run_id != run.run_id);
-            by_metric.entry(one.metric.clone()).or_default().extend(earlier.map(|seen| seen.value));
-        }
-        by_metric.retain(|_, values| values.len() >= MIN_EARLIER_RUNS);
-        let medians =
-            by_metric.into_iter().filter_map(|(name, mut values)| Some((name, median(&mut values)?)));
-        Some((key, medians.collect()))
-    };
-    run.rows.iter().filter_map(of).collect()
+    }
+    // The start is rounded down to a second.
+    let before_unix_ms = i64::try_from(run.started_unix_s.saturating_add(1).saturating_mul(1_000)).ok();
+    let lookback = Lookback { metrics, before_unix_ms, limit: Some(MAX_EARLIER_RUNS), with_disturbed: false };
+    let mut by_metric: BTreeMap<String, Vec<f64>> = BTreeMap::new();
+    for one in history.series_like(row, &lookback).unwrap_or_default() {
+        let earlier = one.observations.iter().filter(|seen| seen.run_id != run.run_id);
+        by_metric.entry(one.metric).or_default().extend(earlier.map(|seen| seen.value));
+    }
+    by_metric.retain(|_, values| values.len() >= MIN_EARLIER_RUNS);
+    by_metric.into_iter().filter_map(|(name, mut values)| Some((name, median(&mut values)?))).collect()
 }
 
 #[cfg(test)]

@@ -6,8 +6,7 @@ mod trend;
 use std::path::{Path, PathBuf};
 
 use crate::{
-    DEFAULT_RETENTION, EntryId, ExportFormat, Filter, History, HistoryError, Prune, Pruned, before,
-    check_namespace, now_unix_ms,
+    EntryId, ExportFormat, Filter, History, HistoryError, Prune, Pruned, before, check_namespace, now_unix_ms,
 };
 use clap::Subcommand;
 use consensus_bench_data::files::{FileError, Writing, has_no_reader};
@@ -66,7 +65,7 @@ pub enum HistoryCommand {
                             --metric response_ns_p99 --protocol raft-rs --scenario high_load"
     )]
     Trend(trend::TrendArguments),
-    /// Removes expired or old entries and `tune` trials; pinned entries are kept
+    /// Removes expired entries, or old entries and `tune` trials; pinned entries are kept
     #[command(after_help = "Example: cargo consensus-bench history prune --older-than 30d --dry-run")]
     Prune {
         /// Removes everything older than this, expired or not: 30d, 12h
@@ -76,18 +75,18 @@ pub enum HistoryCommand {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Keeps an entry permanently
+    /// Protects an entry from expiring and from `prune`
     #[command(after_help = "Example: cargo consensus-bench history pin 12")]
     Pin {
         /// Id of the entry, as `list` shows it
         id: String,
     },
-    /// Lets a pinned entry expire again
+    /// Lets a pinned entry expire or be pruned
     #[command(after_help = "Example: cargo consensus-bench history unpin 12 --keep-for 30d")]
     Unpin {
         /// Id of the entry, as `list` shows it
         id: String,
-        /// Time to keep it from now on; by default 90d
+        /// Time to keep it from now on; by default until it is pruned
         #[arg(long, value_name = "AGE")]
         keep_for: Option<String>,
     },
@@ -264,9 +263,12 @@ fn prune(older_than: Option<&str>, dry_run: bool) -> Result<(), Failure> {
 }
 
 fn unpin(id: EntryId, keep_for: Option<&str>) -> Result<(), Failure> {
-    let keep_for = keep_for.map_or(Ok(DEFAULT_RETENTION), |text| age("--keep-for", text))?;
+    let keep_for = keep_for.map(|text| age("--keep-for", text)).transpose()?;
     open_history()?.unpin(id, keep_for)?;
-    say!("entry {id} expires in {}", humantime::format_duration(keep_for));
+    match keep_for {
+        Some(age) => say!("entry {id} expires in {}", humantime::format_duration(age)),
+        None => say!("entry {id} is kept until it is pruned"),
+    }
     Ok(())
 }
 

@@ -1,8 +1,8 @@
 //! The history: one SQLite database with the results of all runs, in which a metric can be followed over time.
 //!
-//! A run's folder holds the results of that run, and the history holds the results of all recent runs. Entries expire
-//! unless they are pinned, so the database does not grow forever. Each entry is written in one transaction: if a
-//! process is killed at any point, the database still opens and every recorded entry is complete.
+//! A run's folder holds the results of that run, and the history holds the results of all runs. Each entry is written
+//! in one transaction: if a process is killed at any point, the database still opens and every recorded entry is
+//! complete.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
@@ -13,7 +13,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use consensus_bench_data::results::{Metric, Outcome, SCHEMA_VERSION};
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::text::parse_age;
 use consensus_bench_store::check_name;
 use rusqlite::{Connection, Transaction, TransactionBehavior, named_params, params};
 use serde::{Deserialize, Serialize};
@@ -23,6 +22,7 @@ use consensus_bench_table::shows_numbers;
 pub mod command;
 mod error;
 mod export;
+mod lifetime;
 mod query;
 mod rows;
 mod schema;
@@ -32,25 +32,16 @@ mod trials;
 
 pub use error::HistoryError;
 pub use export::{ExportFormat, timestamp};
+pub use lifetime::{
+    DEFAULT_NAMESPACE, KEEP_FOR_VARIABLE, NAMESPACE_VARIABLE, Prune, Pruned, Retention, UNASKED_LIFETIME,
+};
 pub use query::{Entry, Filter, MetricPoint, Summary};
 pub use rows::PlannedEntry;
-pub use series::{AllSeries, MetricSeries, Observation, SeriesOptions};
+pub use series::{AllSeries, Lookback, MetricSeries, Observation, SeriesOptions};
 pub use trend::{
     DEFAULT_SIGNIFICANCE, Direction, Drift, LevelChange, MOST_OBSERVATIONS, Trend, Trends, drifts,
 };
 pub use trials::{TRIAL_RETENTION, TrialConditions, TrialEntry};
-
-/// The default time for which an entry is kept. A trend needs a dozen runs, which may take weeks.
-pub const DEFAULT_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
-
-/// The default namespace of entries.
-pub const DEFAULT_NAMESPACE: &str = "default";
-
-/// The environment variable that sets the namespace of entries, unless a flag does.
-pub const NAMESPACE_VARIABLE: &str = "CONSENSUS_BENCH_NAMESPACE";
-
-/// The environment variable that sets how long entries are kept, as in `30d`, unless a flag does.
-pub const KEEP_FOR_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_FOR";
 
 /// An open history.
 #[derive(Debug)]
@@ -66,66 +57,6 @@ pub struct History {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct EntryId(i64);
-
-/// The namespace and lifetime of an entry.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Retention {
-    /// The namespace, which separates entries recorded for different purposes.
-    pub namespace: String,
-    /// The time until the entry expires, or `None` to keep it until it is removed.
-    pub keep_for: Option<Duration>,
-    /// Whether the entry is pinned. A pinned entry never expires and is never pruned, regardless of `keep_for`.
-    pub pinned: bool,
-}
-
-impl Default for Retention {
-    fn default() -> Self {
-        Retention { namespace: DEFAULT_NAMESPACE.into(), keep_for: Some(DEFAULT_RETENTION), pinned: false }
-    }
-}
-
-impl Retention {
-    /// Returns the default retention, overridden by `CONSENSUS_BENCH_NAMESPACE` and `CONSENSUS_BENCH_KEEP_FOR`.
-    pub fn from_environment() -> Result<Self, HistoryError> {
-        Retention::from_variables(consensus_bench_process::caller::variable)
-    }
-
-    fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Self, HistoryError> {
-        let mut retention = Retention::default();
-        if let Some(name) = variable(NAMESPACE_VARIABLE) {
-            retention = retention.in_namespace(&name)?;
-        }
-        if let Some(text) = variable(KEEP_FOR_VARIABLE) {
-            let age = parse_age(&text).ok_or(HistoryError::BadAge { text })?;
-            retention.keep_for = Some(age);
-        }
-        Ok(retention)
-    }
-
-    /// Returns this retention with another namespace, or an error if the name is invalid.
-    pub fn in_namespace(self, name: &str) -> Result<Self, HistoryError> {
-        check_namespace(name)?;
-        Ok(Retention { namespace: name.into(), ..self })
-    }
-}
-
-/// The selection of entries and tuner trials that [`History::prune`] removes. Pinned entries are never removed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Prune {
-    /// Everything that has expired.
-    Expired,
-    /// Everything older than this, whether or not it has expired.
-    OlderThan(Duration),
-}
-
-/// The numbers of entries and trials that [`History::prune`] removes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pruned {
-    /// The number of entries.
-    pub entries: usize,
-    /// The number of tuner trials.
-    pub trials: usize,
-}
 
 impl History {
     /// Opens the history at `path`, creating the file and its folder if necessary.
@@ -155,8 +86,7 @@ impl History {
     /// Records a result. `run` supplies the run id, the commit and the machine; its own list of results is ignored. The
     /// entry is durable when this function returns.
     ///
-    /// Expired entries are removed in the same transaction, so a history that is never pruned explicitly does not grow
-    /// forever. Finding them takes one index lookup.
+    /// Entries whose lifetime is over are removed in the same transaction.
     pub fn record(&mut self, run: &Run, row: &Row, retention: &Retention) -> Result<EntryId, HistoryError> {
         self.record_at(run, row, retention, now_unix_ms())
     }
@@ -173,9 +103,9 @@ impl History {
         let plan = (!row.has_lost_its_timeline()).then(|| rows::serialize_plan(row)).transpose()?;
         check_namespace(&retention.namespace)?;
         let (json, kept) = json_round_trip(row)?;
-        let expires = retention.keep_for.filter(|_| !retention.pinned).map(|age| time_after(now_ms, age));
+        let expires = retention.expiry(now_ms);
         self.write(|transaction| {
-            delete_prunable(transaction, Prune::Expired, now_ms)?;
+            lifetime::delete_prunable(transaction, Prune::Expired, now_ms)?;
             transaction.execute(
                 "INSERT INTO entries (namespace, key, scenario, protocol, run_id, recorded_unix_ms,
                      expires_unix_ms, pinned, commit_id, fingerprint, outcome, disturbed,
@@ -206,63 +136,6 @@ impl History {
             }
             Ok(id)
         })
-    }
-
-    /// Keeps an entry until it is unpinned.
-    pub fn pin(&mut self, id: EntryId) -> Result<(), HistoryError> {
-        self.set_retention(id, true, None)
-    }
-
-    /// Lets an entry expire after `keep_for`. The time counts from now rather than from the recording, because an old
-    /// entry would otherwise expire immediately.
-    pub fn unpin(&mut self, id: EntryId, keep_for: Duration) -> Result<(), HistoryError> {
-        self.set_retention(id, false, Some(time_after(now_unix_ms(), keep_for)))
-    }
-
-    fn set_retention(&mut self, id: EntryId, pinned: bool, expires: Option<i64>) -> Result<(), HistoryError> {
-        let changed = self.write(|transaction| {
-            transaction.execute(
-                "UPDATE entries SET pinned = ?2, expires_unix_ms = ?3 WHERE id = ?1",
-                params![id.0, pinned, expires],
-            )
-        })?;
-        if changed == 0 { Err(HistoryError::UnknownEntry { id }) } else { Ok(()) }
-    }
-
-    /// Removes entries and trials, and returns their numbers. The file does not shrink; later entries reuse the space.
-    pub fn prune(&mut self, what: Prune) -> Result<Pruned, HistoryError> {
-        self.prune_at(what, now_unix_ms())
-    }
-
-    fn prune_at(&mut self, what: Prune, now_ms: i64) -> Result<Pruned, HistoryError> {
-        self.write(|transaction| delete_prunable(transaction, what, now_ms))
-    }
-
-    /// Returns the file's unused space to the file system. This temporarily needs as much extra space as the remaining
-    /// data.
-    pub fn shrink(&mut self) -> Result<(), HistoryError> {
-        let shrink = |connection: &Connection| -> rusqlite::Result<()> {
-            let unused: i64 = connection.query_row("PRAGMA freelist_count", [], |row| row.get(0))?;
-            if unused == 0 {
-                return Ok(());
-            }
-            connection.execute_batch("VACUUM")?;
-            // The file shrinks only when the write-ahead log is checkpointed.
-            connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
-        };
-        shrink(&self.connection).map_err(|source| self.sqlite_error(source))
-    }
-
-    /// Returns the numbers of entries and trials that [`History::prune`] would remove now.
-    pub fn would_prune(&self, what: Prune) -> Result<Pruned, HistoryError> {
-        let now_ms = now_unix_ms();
-        let count = |table| {
-            let (condition, bound) = prune_condition(table, what, now_ms);
-            let count = format!("SELECT count(*) FROM {condition}");
-            let count: Result<u32, _> = self.connection.query_row(&count, [bound], |row| row.get(0));
-            count.map(|count| count as usize).map_err(|source| self.sqlite_error(source))
-        };
-        Ok(Pruned { entries: count(ExpiringTable::Entries)?, trials: count(ExpiringTable::Trials)? })
     }
 
     /// Runs `writes` in one transaction. The write lock is taken at the start, because SQLite does not wait for it in
@@ -329,7 +202,7 @@ pub fn before(now_ms: i64, age: Duration) -> i64 {
 }
 
 /// Returns the key that identifies repeated measurements: scenario, protocol, network, storage and variant.
-fn entry_key(row: &Row) -> String {
+pub fn entry_key(row: &Row) -> String {
     let scenario = &row.plan;
     let network = row.network_name();
     let storage = scenario.storage.name();
@@ -373,34 +246,6 @@ fn insert_metrics(transaction: &Transaction<'_>, id: EntryId, row: &Row) -> rusq
         ])?;
     }
     Ok(())
-}
-
-/// The tables whose rows expire.
-#[derive(Clone, Copy)]
-enum ExpiringTable {
-    Entries,
-    Trials,
-}
-
-/// Returns the SQL table and condition that select the rows to remove, and the value of the condition's parameter.
-fn prune_condition(of: ExpiringTable, what: Prune, now_ms: i64) -> (&'static str, i64) {
-    let earlier = |age| before(now_ms, age);
-    match (of, what) {
-        (ExpiringTable::Entries, Prune::Expired) => ("entries WHERE expires_unix_ms <= ?", now_ms),
-        (ExpiringTable::Trials, Prune::Expired) => ("trials WHERE expires_unix_ms <= ?", now_ms),
-        (ExpiringTable::Entries, Prune::OlderThan(age)) => {
-            ("entries WHERE pinned = 0 AND recorded_unix_ms < ?", earlier(age))
-        }
-        (ExpiringTable::Trials, Prune::OlderThan(age)) => ("trials WHERE recorded_unix_ms < ?", earlier(age)),
-    }
-}
-
-fn delete_prunable(transaction: &Transaction<'_>, what: Prune, now_ms: i64) -> rusqlite::Result<Pruned> {
-    let of = |table| {
-        let (condition, bound) = prune_condition(table, what, now_ms);
-        transaction.execute(&format!("DELETE FROM {condition}"), [bound])
-    };
-    Ok(Pruned { entries: of(ExpiringTable::Entries)?, trials: of(ExpiringTable::Trials)? })
 }
 
 #[cfg(test)]

@@ -1,14 +1,16 @@
 //! Queries of the history: entries, and a metric over time.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{SCHEMA_VERSION, outside_or_all};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::text::offer;
-use rusqlite::{ToSql, named_params};
+use rusqlite::{ToSql, Transaction, named_params};
 use serde::Serialize;
 
+use super::lifetime::ASKED_EXPIRY;
 use super::{EntryId, History, HistoryError};
 
 /// A selection of entries. The default selects all.
@@ -92,12 +94,16 @@ pub struct MetricPoint {
 }
 
 /// The columns of a [`Summary`], in the order of [`read_summary`].
-pub(super) const SUMMARY_COLUMNS: &str = "entries.id, namespace, key, scenario, protocol, run_id, recorded_unix_ms, \
-    expires_unix_ms, pinned, commit_id, fingerprint, outcome, disturbed, \
-    (SELECT value FROM metrics WHERE entry = entries.id AND name = 'throughput_per_s'), \
-    (SELECT value FROM metrics WHERE entry = entries.id AND name = 'response_ns_p99_outside_stalls'), \
-    (SELECT value FROM metrics WHERE entry = entries.id AND name = 'response_ns_p99'), \
-    (SELECT value FROM metrics WHERE entry = entries.id AND name = 'stalled_share')";
+static SUMMARY_COLUMNS: LazyLock<String> = LazyLock::new(|| {
+    format!(
+        "entries.id, namespace, key, scenario, protocol, run_id, recorded_unix_ms, {ASKED_EXPIRY}, pinned, commit_id,
+         fingerprint, outcome, disturbed,
+         (SELECT value FROM metrics WHERE entry = entries.id AND name = 'throughput_per_s'),
+         (SELECT value FROM metrics WHERE entry = entries.id AND name = 'response_ns_p99_outside_stalls'),
+         (SELECT value FROM metrics WHERE entry = entries.id AND name = 'response_ns_p99'),
+         (SELECT value FROM metrics WHERE entry = entries.id AND name = 'stalled_share')"
+    )
+});
 
 /// The number of columns in [`SUMMARY_COLUMNS`].
 const SUMMARY_COLUMN_COUNT: usize = 17;
@@ -126,13 +132,13 @@ pub(super) fn filter_sql(filter: &Filter) -> String {
 impl History {
     /// Returns the matching entries without their results, newest first.
     pub fn list(&self, filter: &Filter) -> Result<Vec<Summary>, HistoryError> {
-        let sql = format!("SELECT {SUMMARY_COLUMNS} FROM entries WHERE {}", filter_sql(filter));
+        let sql = format!("SELECT {} FROM entries WHERE {}", *SUMMARY_COLUMNS, filter_sql(filter));
         self.select(&sql, filter, &[], read_summary)
     }
 
     /// Returns the entry with this id.
     pub fn get(&self, id: EntryId) -> Result<Entry, HistoryError> {
-        let sql = format!("SELECT {SUMMARY_COLUMNS}, result_schema, result FROM entries WHERE id = ?");
+        let sql = format!("SELECT {}, result_schema, result FROM entries WHERE id = ?", *SUMMARY_COLUMNS);
         let read = || self.connection.prepare_cached(&sql)?.query_row([id.0], read_raw_entry);
         match read() {
             Ok(found) => self.restore_plan(parse_entry(found)?),
@@ -158,9 +164,7 @@ impl History {
         filter: &Filter,
         mut take: impl FnMut(Entry) -> Result<(), E>,
     ) -> Result<(), E> {
-        // Read from a snapshot, so that entries that another process removes meanwhile stay visible.
-        let _snapshot =
-            self.connection.unchecked_transaction().map_err(|source| self.sqlite_error(source))?;
+        let _snapshot = self.snapshot()?;
         let ids = format!("SELECT entries.id FROM entries WHERE {}", filter_sql(filter));
         let ids: Vec<i64> = self.select(&ids, filter, &[], |row| row.get(0))?;
         for id in ids.into_iter().rev() {
@@ -169,13 +173,19 @@ impl History {
         Ok(())
     }
 
+    /// Keeps the entries as they are until the result is dropped, even if another process removes some.
+    pub(super) fn snapshot(&self) -> Result<Transaction<'_>, HistoryError> {
+        self.connection.unchecked_transaction().map_err(|source| self.sqlite_error(source))
+    }
+
     /// Returns a metric's values over time, oldest first. If no entry has the metric, the error lists the most similar
     /// names.
     pub fn query(&self, metric: &str, filter: &Filter) -> Result<Vec<MetricPoint>, HistoryError> {
         let sql = format!(
-            "SELECT {SUMMARY_COLUMNS}, metrics.name, metrics.value, metrics.lower, metrics.upper, metrics.unit \
+            "SELECT {}, metrics.name, metrics.value, metrics.lower, metrics.upper, metrics.unit \
              FROM entries JOIN metrics ON metrics.entry = entries.id AND metrics.name = :metric \
              WHERE {}",
+            *SUMMARY_COLUMNS,
             filter_sql(filter)
         );
         let mut points = self.select(&sql, filter, &[(":metric", &metric)], read_point)?;
@@ -281,7 +291,7 @@ fn read_summary(row: &rusqlite::Row<'_>) -> rusqlite::Result<Summary> {
     })
 }
 
-pub(super) fn read_raw_entry(row: &rusqlite::Row<'_>) -> rusqlite::Result<RawEntry> {
+fn read_raw_entry(row: &rusqlite::Row<'_>) -> rusqlite::Result<RawEntry> {
     Ok((read_summary(row)?, row.get(SUMMARY_COLUMN_COUNT)?, row.get(SUMMARY_COLUMN_COUNT + 1)?))
 }
 
@@ -296,7 +306,7 @@ fn read_point(row: &rusqlite::Row<'_>) -> rusqlite::Result<MetricPoint> {
     })
 }
 
-pub(super) fn parse_entry((summary, schema, result): RawEntry) -> Result<Entry, HistoryError> {
+fn parse_entry((summary, schema, result): RawEntry) -> Result<Entry, HistoryError> {
     let id = summary.id;
     if schema > SCHEMA_VERSION {
         return Err(HistoryError::LaterResult { id, found: schema });

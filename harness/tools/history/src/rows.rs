@@ -68,7 +68,7 @@ pub(super) fn serialize_plan(row: &Row) -> Result<String, serde_json::Error> {
 }
 
 /// Returns whether the scenario alone describes the work that a row measured.
-fn scenario_describes_work(row: &Row) -> bool {
+pub(super) fn scenario_describes_work(row: &Row) -> bool {
     match row.plan.work {
         Work::Events { .. } => row
             .plan
@@ -93,7 +93,7 @@ mod tests {
     use consensus_bench_data::row::Run;
 
     use super::*;
-    use crate::{ExportFormat, Filter, Prune, Retention, SeriesOptions};
+    use crate::{ExportFormat, Filter, Lookback, Prune, Retention, SeriesOptions};
 
     fn run(number: u32) -> Run {
         let run = files::sample_run();
@@ -131,10 +131,10 @@ mod tests {
         }
         assert_eq!(series(&history), [vec![1, 3], vec![2]]);
         assert_eq!(history.get(EntryId(2)).unwrap().row, crash_at(0.6));
-        let alike = history.series_like(&crash_at(0.6), None, &SeriesOptions::default()).unwrap();
+        let alike = history.series_like(&crash_at(0.6), &Lookback::default()).unwrap();
         assert_eq!(alike.iter().map(|one| one.observations.len()).collect::<Vec<_>>(), [1]);
         assert!(history.export(&Filter::default(), ExportFormat::Json).unwrap().contains("\"at_s\": 0.6"));
-        history.prune_at(Prune::Expired, i64::MAX).unwrap();
+        history.prune_at(Prune::OlderThan(Default::default()), i64::MAX).unwrap();
         let left = history.connection.query_row("SELECT count(*) FROM plans", [], |row| row.get::<_, i64>(0));
         assert_eq!(left.unwrap(), 0);
     }

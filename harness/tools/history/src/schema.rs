@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
 
 use super::HistoryError;
@@ -90,10 +91,8 @@ const VERSION_3: &str = "
     ) STRICT;
 ";
 
-/// An index for finding the entries of one scenario. It does not change the data that any version reads or writes, so
-/// it needs no schema version.
-const CREATE_SCENARIO_INDEX: &str =
-    "CREATE INDEX IF NOT EXISTS entries_by_scenario ON entries (scenario, recorded_unix_ms)";
+/// The SQL expression for an entry's settings, as JSON text.
+pub(super) const SETTINGS: &str = "iif(json_valid(result), json_extract(result, '$.settings'), NULL)";
 
 /// Opens a database and migrates it to [`VERSION`]. With `create`, a missing database is created.
 pub(super) fn connect(path: &Path, create: bool) -> Result<Connection, HistoryError> {
@@ -110,11 +109,21 @@ pub(super) fn connect(path: &Path, create: bool) -> Result<Connection, HistoryEr
     check_identity(&mut connection, path)?;
     set_up(&connection).map_err(failed)?;
     migrate(&mut connection, &MIGRATIONS).map_err(failed)?;
-    connection.execute_batch(CREATE_SCENARIO_INDEX).map_err(failed)?;
+    create_indexes(&connection).map_err(failed)?;
     Ok(connection)
 }
 
-/// Opens an existing database. Falls back to read-only access if the file or its folder is not writable.
+/// Creates the indexes that find the entries of one scenario, and of one row. They do not change the data that any
+/// version reads or writes, so they need no schema version, and a database without them gives the same answers.
+fn create_indexes(connection: &Connection) -> rusqlite::Result<()> {
+    connection.execute_batch(&format!(
+        "CREATE INDEX IF NOT EXISTS entries_by_scenario ON entries (scenario, recorded_unix_ms);
+         CREATE INDEX IF NOT EXISTS entries_by_row ON entries (scenario, protocol, {SETTINGS}, recorded_unix_ms)"
+    ))
+}
+
+/// Opens an existing database. Falls back to read-only access if the file or its folder is not writable, or the
+/// disk is full.
 pub(super) fn connect_existing(path: &Path) -> Result<Connection, HistoryError> {
     match connect(path, false) {
         Err(HistoryError::Database { source, .. }) if is_unwritable(&source) => connect_read_only(path),
@@ -127,34 +136,70 @@ pub(super) fn has_plans(connection: &Connection) -> rusqlite::Result<bool> {
     connection.query_row("PRAGMA user_version", [], |row| Ok(row.get::<_, i64>(0)? >= 3))
 }
 
-/// Returns whether the error means that the file, or SQLite's log next to it, is not writable.
+/// Returns whether the error means that the file, or SQLite's log next to it, is not writable. A full disk is an I/O
+/// error if it has no room for the index of the log.
 fn is_unwritable(error: &rusqlite::Error) -> bool {
     matches!(
         error.sqlite_error_code(),
-        Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen | ErrorCode::PermissionDenied)
+        Some(
+            ErrorCode::ReadOnly
+                | ErrorCode::CannotOpen
+                | ErrorCode::PermissionDenied
+                | ErrorCode::DiskFull
+                | ErrorCode::SystemIoFailure
+        )
     )
 }
 
 /// Opens a database read-only. An older version is not migrated, but its entries have the same columns.
 fn connect_read_only(path: &Path) -> Result<Connection, HistoryError> {
-    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let open = |name: &Path, flags| -> Result<Connection, HistoryError> {
-        let failed = |source| HistoryError::from_sqlite(path, source);
-        let mut connection = Connection::open_with_flags(name, flags).map_err(failed)?;
-        connection.busy_timeout(BUSY_TIMEOUT).map_err(failed)?;
-        check_identity(&mut connection, path)?;
-        Ok(connection)
-    };
-    match open(path, flags) {
-        // SQLite tries to create its log next to the file even for reading. There is no log, so no process is writing,
-        // and the file can be opened as immutable.
+    match open_read_only(path, Sharing::WithWriters) {
+        // Even for reading, SQLite creates its log and the log's index next to the file. If it can't, no other process
+        // has the database open.
         Err(HistoryError::Database { source, .. }) if is_unwritable(&source) => {
-            let escaped = path.to_string_lossy().replace('%', "%25").replace('?', "%3f").replace('#', "%23");
-            let unchanging = format!("file:{escaped}?immutable=1");
-            open(Path::new(&unchanging), flags | OpenFlags::SQLITE_OPEN_URI)
+            let mut log = path.as_os_str().to_owned();
+            log.push("-wal");
+            let has_log = std::fs::metadata(log).is_ok_and(|log| log.is_file() && log.len() > 0);
+            open_read_only(path, if has_log { Sharing::AloneWithLog } else { Sharing::Alone })
         }
         opened => opened,
     }
+}
+
+/// What a reader expects of other processes.
+#[derive(Clone, Copy, PartialEq)]
+enum Sharing {
+    /// They may write at any time.
+    WithWriters,
+    /// None writes, and the file has all entries.
+    Alone,
+    /// None writes, but the last one has left entries in the log, because it was killed or the disk was full.
+    AloneWithLog,
+}
+
+fn open_read_only(path: &Path, sharing: Sharing) -> Result<Connection, HistoryError> {
+    let failed = |source| HistoryError::from_sqlite(path, source);
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let opened = match sharing {
+        Sharing::WithWriters => Connection::open_with_flags(path, flags),
+        Sharing::Alone => {
+            let escaped = path.to_string_lossy().replace('%', "%25").replace('?', "%3f").replace('#', "%23");
+            Connection::open_with_flags(
+                format!("file:{escaped}?immutable=1"),
+                flags | OpenFlags::SQLITE_OPEN_URI,
+            )
+        }
+        Sharing::AloneWithLog => Connection::open_with_flags_and_vfs(path, flags, "unix-none"),
+    };
+    let mut connection = opened.map_err(failed)?;
+    if sharing == Sharing::AloneWithLog {
+        // In exclusive mode, SQLite keeps the log's index in memory. `unix-none` takes no lock for that.
+        connection.pragma_update(None, "locking_mode", "EXCLUSIVE").map_err(failed)?;
+        connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true).map_err(failed)?;
+    }
+    connection.busy_timeout(BUSY_TIMEOUT).map_err(failed)?;
+    check_identity(&mut connection, path)?;
+    Ok(connection)
 }
 
 /// Refuses a database of another program or of a later version.
@@ -317,6 +362,21 @@ mod tests {
             "{error}"
         );
         assert_eq!(std::fs::read(&path).unwrap(), before);
+    }
+
+    #[test]
+    fn a_reader_without_room_for_an_index_sees_the_entries_in_the_log() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = |name: &str| folder.path().join(name);
+        // A copy that is taken while the writer lives is what a kill leaves.
+        let _writer = with_an_entry(&file("h"));
+        std::fs::copy(file("h"), file("killed")).unwrap();
+        std::fs::copy(file("h-wal"), file("killed-wal")).unwrap();
+        std::os::unix::fs::symlink("missing/index", file("killed-shm")).unwrap();
+        let connection = connect_existing(&file("killed")).unwrap();
+        assert_eq!(text_of(&connection, "SELECT key FROM entries").unwrap(), "k");
+        drop(connection);
+        assert_eq!(std::fs::read(file("killed-wal")).unwrap(), std::fs::read(file("h-wal")).unwrap());
     }
 
     #[test]

@@ -1,15 +1,20 @@
 //! Groups the history into series: the comparable values of each metric of each row over time.
 
+mod builder;
+mod reader;
+
 use std::collections::BTreeMap;
 
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{Better, Class, Metric, reason_not_to_compare};
+use consensus_bench_data::results::{Better, Class};
 use consensus_bench_data::row::Row;
+use rusqlite::named_params;
 use serde::Serialize;
-use serde_json::json;
 
-use super::query::{Filter, SUMMARY_COLUMNS, Summary, filter_sql, parse_entry, read_raw_entry};
-use super::{EntryId, History, HistoryError, metrics_of};
+use self::reader::{HEAD_COLUMNS, Head, SeriesReader};
+use super::query::{Filter, filter_sql};
+use super::schema::SETTINGS;
+use super::{EntryId, History, HistoryError, entry_key};
 
 /// Options that select series, in addition to a [`Filter`] of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +25,19 @@ pub struct SeriesOptions {
     pub with_disturbed: bool,
 }
 
+/// The part of a row's history that [`History::series_like`] reads. The default is all of it, except disturbed times.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lookback<'a> {
+    /// The names of the metrics, or none for all.
+    pub metrics: Vec<&'a str>,
+    /// Whether disturbed entries are included.
+    pub with_disturbed: bool,
+    /// Selects only entries recorded before this time, in milliseconds since 1970.
+    pub before_unix_ms: Option<i64>,
+    /// The maximum number of entries with the row's protocol, scenario and settings. The newest are selected.
+    pub limit: Option<u32>,
+}
+
 /// A metric of one row over time.
 ///
 /// All values were measured with equal work and the same settings. They also come from one machine, unless the metric
@@ -28,7 +46,7 @@ pub struct SeriesOptions {
 pub struct MetricSeries {
     /// The namespace of the entries.
     pub namespace: String,
-    /// The key, as `scenario/protocol/network/storage`.
+    /// The key of the newest entry, as `scenario/protocol/network/storage`.
     pub key: String,
     /// Name of the metric.
     pub metric: String,
@@ -76,9 +94,6 @@ pub struct AllSeries {
     pub disturbed: usize,
 }
 
-/// The identity of a series: namespace, key, metric, machine, and [conditions](serialize_conditions).
-type SeriesKey = (String, String, String, Option<String>, String);
-
 impl History {
     /// Returns the series of all entries that match `filter`. If no entry has the requested metric, the error lists the
     /// most similar names.
@@ -94,145 +109,50 @@ impl History {
         options: &SeriesOptions,
         most: usize,
     ) -> Result<(AllSeries, Vec<usize>), HistoryError> {
-        let mut builder = SeriesBuilder::new(options, most);
-        self.each_row(filter, |summary, row| builder.add(summary, row))?;
-        if builder.series.is_empty()
+        let _snapshot = self.snapshot()?;
+        let sql = format!("SELECT {HEAD_COLUMNS} FROM entries WHERE {}", filter_sql(filter));
+        let heads = self.select(&sql, filter, &[], Head::read)?;
+        let metrics: Vec<&str> = options.metric.as_deref().into_iter().collect();
+        let (all, older) = SeriesReader::new(self, &metrics, options.with_disturbed, most)?.read(&heads)?;
+        if all.series.is_empty()
             && let Some(metric) = &options.metric
         {
             self.check_metric(metric)?;
         }
-        Ok(builder.finish())
+        Ok((all, older))
     }
 
-    /// Returns the series, on any machine and in any namespace, whose conditions equal those of `like`. `limit` is the
-    /// number of newest entries of its protocol and scenario to read.
-    #[doc(hidden)]
+    /// Returns the series, on any machine and in any namespace, whose conditions equal those of `like`. They have its
+    /// key. Entries with other settings are not read, so they take no time and do not count towards the limit.
     pub fn series_like(
         &self,
         like: &Row,
-        limit: Option<u32>,
-        options: &SeriesOptions,
+        lookback: &Lookback<'_>,
     ) -> Result<Vec<MetricSeries>, HistoryError> {
-        let protocol = Some(like.protocol.clone());
-        let scenario = Some(like.plan.name.clone());
-        let mut builder = SeriesBuilder::new(options, usize::MAX);
-        let conditions = serialize_conditions(like, None);
-        self.each_row(&Filter { protocol, scenario, limit, ..Filter::default() }, |summary, row| {
-            if serialize_conditions(row, Some(summary.id)) == conditions {
-                builder.add(summary, row);
-            }
-        })?;
-        Ok(builder.finish().0.series)
-    }
-
-    /// Passes the matching rows to `take`, newest first. They are loaded one at a time, because the results of
-    /// thousands of runs are large.
-    fn each_row(&self, filter: &Filter, mut take: impl FnMut(&Summary, &Row)) -> Result<(), HistoryError> {
-        let sql = format!(
-            "SELECT {SUMMARY_COLUMNS}, result_schema, result FROM entries WHERE {}",
-            filter_sql(filter)
-        );
-        let read = |found: &rusqlite::Row<'_>| {
-            Ok(parse_entry(read_raw_entry(found)?)
-                .and_then(|entry| self.restore_plan(entry))
-                .map(|entry| take(&entry.summary, &entry.row)))
+        let _snapshot = self.snapshot()?;
+        let parameters = named_params! {
+            ":name": like.plan.name,
+            ":of": like.protocol,
+            ":settings": serde_json::to_string(&like.settings)?,
+            ":before": lookback.before_unix_ms.unwrap_or(i64::MAX),
         };
-        self.select(&sql, filter, &[], read)?.into_iter().collect()
+        let filter = Filter { limit: lookback.limit, ..Filter::default() };
+        let heads = self.select(&entries_of_row_sql(), &filter, parameters, Head::read)?;
+        let reader = SeriesReader::new(self, &lookback.metrics, lookback.with_disturbed, usize::MAX)?;
+        let mut series = reader.only_like(like).read(&heads)?.0.series;
+        series.iter_mut().for_each(|one| one.key = entry_key(like));
+        Ok(series)
     }
 }
 
-/// A builder that groups entries into series. It expects the newest entry first.
-struct SeriesBuilder<'a> {
-    options: &'a SeriesOptions,
-    /// The maximum number of observations kept per series.
-    most: usize,
-    all: AllSeries,
-    series: BTreeMap<SeriesKey, PartialSeries>,
+/// Returns the query for the newest entries of a scenario and a protocol that have given settings.
+fn entries_of_row_sql() -> String {
+    format!(
+        "SELECT {HEAD_COLUMNS} FROM entries
+         WHERE scenario = :name AND protocol = :of AND {SETTINGS} = :settings AND recorded_unix_ms < :before AND {}",
+        filter_sql(&Filter::default())
+    )
 }
 
-struct PartialSeries {
-    series: MetricSeries,
-    /// The number of older observations that were dropped.
-    older: usize,
-    /// The most recently processed entry.
-    last: Option<EntryId>,
-}
-
-impl<'a> SeriesBuilder<'a> {
-    fn new(options: &'a SeriesOptions, most: usize) -> Self {
-        SeriesBuilder { options, most, all: AllSeries::default(), series: BTreeMap::new() }
-    }
-
-    fn add(&mut self, summary: &Summary, row: &Row) {
-        self.all.entries += 1;
-        if reason_not_to_compare(row).is_some() {
-            self.all.incomplete += 1;
-            return;
-        }
-        let is_left_out = summary.disturbed && !self.options.with_disturbed;
-        self.all.disturbed += usize::from(is_left_out);
-        let conditions = serialize_conditions(row, Some(summary.id));
-        for metric in metrics_of(row) {
-            let is_asked_for = self.options.metric.as_ref().is_none_or(|name| name == metric.key.name());
-            // A disturbance changes a run's times, but not its counts.
-            if is_asked_for && (metric.class == Class::Exact || !is_left_out) {
-                self.add_metric(summary, row, metric, &conditions);
-            }
-        }
-    }
-
-    fn add_metric(&mut self, summary: &Summary, row: &Row, metric: &Metric, conditions: &str) {
-        let fingerprint = (metric.class != Class::Exact).then(|| summary.fingerprint.clone());
-        let namespace = summary.namespace.clone();
-        let key = summary.key.clone();
-        let identity = (namespace, key, metric.key.to_string(), fingerprint.clone(), conditions.to_string());
-        let series = || MetricSeries {
-            namespace: summary.namespace.clone(),
-            key: summary.key.clone(),
-            metric: metric.key.to_string(),
-            unit: metric.unit.clone(),
-            better: metric.better,
-            class: metric.class,
-            fingerprint,
-            scenario: row.plan.clone(),
-            settings: row.settings.clone(),
-            observations: Vec::new(),
-        };
-        let partial = || PartialSeries { series: series(), older: 0, last: None };
-        let partial = self.series.entry(identity).or_insert_with(partial);
-        // If two metrics have the same name, the first is used, as in `Row::metric`.
-        if partial.last.replace(summary.id) == Some(summary.id) {
-            return;
-        }
-        if partial.series.observations.len() == self.most {
-            partial.older += 1;
-        } else {
-            partial.series.observations.push(Observation {
-                entry: summary.id,
-                run_id: summary.run_id.clone(),
-                recorded_unix_ms: summary.recorded_unix_ms,
-                commit: summary.commit.clone(),
-                value: metric.value,
-            });
-        }
-    }
-
-    fn finish(self) -> (AllSeries, Vec<usize>) {
-        let finished = self.series.into_values().map(|PartialSeries { mut series, older, .. }| {
-            series.observations.reverse();
-            (series, older)
-        });
-        let (series, older) = finished.unzip();
-        (AllSeries { series, ..self.all }, older)
-    }
-}
-
-/// Serializes a row's task and everything else that may change its numbers. If an entry's timeline is lost, its id is
-/// included, so that it matches no other entry.
-fn serialize_conditions(row: &Row, entry: Option<EntryId>) -> String {
-    let Plan { target, hooks, .. } = &row.plan;
-    let alone = entry.filter(|_| row.has_lost_its_timeline());
-    // A library's features are left out, so that a series continues across its versions.
-    let features: Vec<_> = row.features.iter().flat_map(|features| &features.own).collect();
-    json!([row.task(), row.plan.work.topologies(), target, hooks, row.settings, features, alone]).to_string()
-}
+#[cfg(test)]
+mod tests;

@@ -55,7 +55,7 @@ fn environment_sets_namespace_and_retention() {
     let of = |name: &'static str, value: &'static str| {
         Retention::from_variables(move |asked| (asked == name).then(|| value.into()))
     };
-    assert_eq!(of("OTHER", "x").unwrap(), keep_for(90 * DAY));
+    assert_eq!(of("OTHER", "x").unwrap(), Retention { keep_for: None, ..Retention::default() });
     assert_eq!(of(KEEP_FOR_VARIABLE, "365d").unwrap(), keep_for(365 * DAY));
     assert_eq!(of(NAMESPACE_VARIABLE, "nightly").unwrap(), in_namespace("nightly"));
     assert_eq!(of(KEEP_FOR_VARIABLE, "3months").unwrap(), keep_for(Duration::from_secs(3 * 2_630_016)));
@@ -83,7 +83,7 @@ fn csv_escapes_formulas_but_not_numbers() {
 }
 
 #[test]
-fn entry_records_its_origin_and_expiry() {
+fn entry_records_its_origin_and_has_no_expiry() {
     let store = TempStore::new();
     let mut history = store.open();
     let run = files::sample_run();
@@ -100,7 +100,7 @@ fn entry_records_its_origin_and_expiry() {
         protocol: "raft-rs".into(),
         run_id: "20261121T114500.123Z-quick".into(),
         recorded_unix_ms: 10 * DAY_MS,
-        expires_unix_ms: Some(100 * DAY_MS),
+        expires_unix_ms: None,
         pinned: false,
         commit: Some("4da0dbb+".into()),
         fingerprint: "0f3a9c21d4e7".into(),
@@ -220,13 +220,30 @@ fn recording_removes_expired_entries_but_keeps_pinned_ones() {
     assert_eq!(metrics, 0, "the metrics of an entry go with it");
 
     // The entry does not expire immediately, although it was recorded in 1970.
-    history.unpin(pinned, 2 * DAY).unwrap();
+    history.unpin(pinned, Some(2 * DAY)).unwrap();
     let unpinned = history.get(pinned).unwrap().summary;
     let left_ms = unpinned.expires_unix_ms.unwrap() - now_unix_ms();
     assert!(!unpinned.pinned && left_ms > DAY_MS && left_ms <= 2 * DAY_MS, "{left_ms}");
-    for outcome in [history.pin(short), history.unpin(short, DAY)] {
+    for outcome in [history.pin(short), history.unpin(short, None)] {
         assert!(matches!(outcome, Err(HistoryError::UnknownEntry { id }) if id == short));
     }
+}
+
+#[test]
+fn only_a_lifetime_that_was_asked_for_ends() {
+    let store = TempStore::new();
+    let mut history = store.open();
+    let run = files::sample_run();
+    let result = result_of("raft-rs", "high_load", 5e6);
+    let [of_older_release, plain] =
+        [(); 2].map(|()| history.record_at(&run, &result, &Retention::default(), 0).unwrap());
+    let stored_unasked = "UPDATE entries SET expires_unix_ms = ? WHERE id = ?";
+    history.connection.execute(stored_unasked, [90 * DAY_MS, of_older_release.0]).unwrap();
+    history.record_at(&run, &result, &keep_for(90 * DAY), 0).unwrap();
+    assert_eq!(history.get(of_older_release).unwrap().summary.expires_unix_ms, None);
+    assert_eq!(history.would_prune(Prune::Expired).unwrap().entries, 1);
+    let newest = history.record_at(&run, &result, &Retention::default(), 91 * DAY_MS).unwrap();
+    assert_eq!(ids(&history, &Filter::default()), [newest.0, plain.0, of_older_release.0]);
 }
 
 #[test]

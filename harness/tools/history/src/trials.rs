@@ -1,5 +1,6 @@
 //! Stores the tuner's trials and their conditions, so that a later tuning can start from earlier results.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use consensus_bench_data::results::{Goal, Sample, SettingValues};
@@ -7,9 +8,9 @@ use rusqlite::types::Type;
 use rusqlite::{Row, named_params};
 use serde::Serialize;
 
-use super::{Filter, History, HistoryError, Prune, delete_prunable, now_unix_ms, time_after};
+use super::{Filter, History, HistoryError, now_unix_ms, time_after};
 
-/// The time for which a trial is kept: about as long as a machine's baseline is likely to stay valid.
+/// The time for which a later tuning may use a trial: about as long as a machine's baseline is likely to stay valid.
 pub const TRIAL_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
 /// The conditions of a trial. Only trials with the same conditions are comparable.
@@ -54,7 +55,7 @@ pub struct TrialEntry {
 }
 
 impl History {
-    /// Records a trial, and removes expired entries and trials in the same transaction.
+    /// Records a trial.
     pub fn record_trial(
         &mut self,
         conditions: &TrialConditions,
@@ -66,7 +67,6 @@ impl History {
         let settings = serde_json::to_string(settings).map_err(HistoryError::Json)?;
         let sample = found.ok().map(serde_json::to_string).transpose().map_err(HistoryError::Json)?;
         self.write(|transaction| {
-            delete_prunable(transaction, Prune::Expired, now)?;
             transaction.execute(
                 "INSERT INTO trials (protocol, scenario, digest, goal, settings, virtual, sample, failure,
                      fingerprint, recorded_unix_ms, expires_unix_ms)
@@ -91,14 +91,15 @@ impl History {
     }
 
     /// Returns the newest measurement of each combination of settings under these conditions. Real-time trials must
-    /// come from this machine. Failed trials are ignored, because the machine may have caused the failure.
+    /// come from this machine, and no trial may be older than [`TRIAL_RETENTION`]. Failed trials are ignored, because
+    /// the machine may have caused the failure.
     pub fn known_trials(
         &self,
         conditions: &TrialConditions,
     ) -> Result<Vec<(SettingValues, Sample)>, HistoryError> {
         let sql = format!(
             "SELECT {TRIAL_COLUMNS} FROM trials WHERE sample IS NOT NULL AND protocol = :protocol AND digest = :digest
-                 AND virtual = :virtual AND (virtual = 1 OR fingerprint = :fingerprint)
+                 AND virtual = :virtual AND (virtual = 1 OR fingerprint = :fingerprint) AND expires_unix_ms > :now
              ORDER BY recorded_unix_ms DESC, id DESC"
         );
         let parameters = named_params! {
@@ -106,14 +107,16 @@ impl History {
             ":digest": conditions.digest,
             ":virtual": conditions.is_virtual,
             ":fingerprint": conditions.fingerprint,
+            ":now": now_unix_ms(),
         };
         let read = || -> rusqlite::Result<Vec<TrialEntry>> {
             self.connection.prepare(&sql)?.query_map(parameters, read_trial)?.collect()
         };
         let mut known: Vec<(SettingValues, Sample)> = Vec::new();
+        let mut seen = BTreeSet::new();
         for entry in read().map_err(|source| self.sqlite_error(source))? {
             let Some(sample) = entry.sample else { continue };
-            if known.iter().all(|(settings, _)| *settings != entry.settings) {
+            if seen.insert(serde_json::to_string(&entry.settings)?) {
                 known.push((entry.settings, sample));
             }
         }
@@ -166,6 +169,7 @@ fn read_trial(row: &Row<'_>) -> rusqlite::Result<TrialEntry> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Prune;
 
     fn conditions() -> TrialConditions {
         TrialConditions {
@@ -219,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn trials_are_pruned_by_age_and_by_expiry() {
+    fn an_old_trial_is_not_used_again_but_stays_until_it_is_pruned() {
         let folder = tempfile::tempdir().unwrap();
         let mut history = History::open(&folder.path().join("h.sqlite")).unwrap();
         let record = |history: &mut History| {
@@ -227,12 +231,13 @@ mod tests {
         };
         let later = |age: Duration| time_after(now_unix_ms(), age);
         record(&mut history);
-        assert_eq!(history.prune_at(Prune::Expired, later(TRIAL_RETENTION / 2)).unwrap().trials, 0);
-        assert_eq!(history.prune_at(Prune::Expired, later(TRIAL_RETENTION)).unwrap().trials, 1);
+        history.connection.execute_batch("UPDATE trials SET expires_unix_ms = 0").unwrap();
+        assert_eq!(history.known_trials(&conditions()).unwrap(), []);
         record(&mut history);
+        assert_eq!(history.prune_at(Prune::Expired, i64::MAX).unwrap().trials, 0);
         let old = Prune::OlderThan(Duration::from_secs(60));
         assert_eq!(history.would_prune(old).unwrap().trials, 0);
-        assert_eq!(history.prune_at(old, later(Duration::from_secs(61))).unwrap().trials, 1);
+        assert_eq!(history.prune_at(old, later(Duration::from_secs(61))).unwrap().trials, 2);
         assert_eq!(history.known_trials(&conditions()).unwrap(), []);
     }
 

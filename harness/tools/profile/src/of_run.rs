@@ -1,6 +1,6 @@
 //! Matches profiles to the results of a run. This is needed because runs and profiles are made by separate commands.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use consensus_bench_data::row::{Row, Run};
@@ -27,40 +27,68 @@ pub struct FoundAllocations {
     pub sites: AllocationSites,
 }
 
-/// Returns at most one profile for each of a run's results. The profile must have the same protocol, scenario,
-/// settings, commit and machine. One that the run has taken is preferred, and otherwise the one nearest in time.
-/// Unreadable profiles are ignored.
+/// The profiles in a store. They are read once, however many runs are matched with them.
+pub struct StoredProfiles(Vec<Stored<FoundProfile>>);
+
+/// A profile of either kind, with its origin.
+struct Stored<F> {
+    found: F,
+    run_folder: PathBuf,
+    /// The id of the run that has taken it.
+    taken_by: Option<String>,
+}
+
+impl StoredProfiles {
+    /// Reads the profiles of all runs. Unreadable ones are ignored.
+    pub fn read(store: &Store) -> StoredProfiles {
+        StoredProfiles(read_all(store, read_profile))
+    }
+
+    /// Returns at most one profile for each of a run's results. The profile must have the same protocol, scenario,
+    /// settings, commit and machine. One that the run has taken is preferred, and otherwise the one nearest in time.
+    pub fn of(&self, run: &Run, folder: &Path) -> Vec<FoundProfile> {
+        nearest_matches(run, read_profile(folder), &self.0, |found| &found.attribution.profiled)
+    }
+}
+
+/// Returns the [profiles of a run](StoredProfiles::of).
 pub fn profiles_of(run: &Run, folder: &Path, store: &Store) -> Vec<FoundProfile> {
-    nearest_matches(run, folder, store, read_profile, |found| &found.attribution.profiled)
+    StoredProfiles::read(store).of(run, folder)
 }
 
 /// Returns the allocation profiles of a run's results, found in the same way as by `profiles_of`.
 pub fn allocations_of(run: &Run, folder: &Path, store: &Store) -> Vec<FoundAllocations> {
-    nearest_matches(run, folder, store, read_allocations, |found| &found.sites.profiled)
+    let stored = read_all(store, read_allocations);
+    nearest_matches(run, read_allocations(folder), &stored, |found| &found.sites.profiled)
 }
 
+fn read_all<F>(store: &Store, found_in: impl Fn(&Path) -> Option<F>) -> Vec<Stored<F>> {
+    let mut all = Vec::new();
+    for run_folder in store.run_folders() {
+        let Some(found) = found_in(&run_folder) else { continue };
+        let taken_by = ProfiledBuild::read(&run_folder.join(PROFILE_FOLDER)).taken_by;
+        all.push(Stored { found, run_folder, taken_by });
+    }
+    all
+}
+
+/// Returns the best match for each row. `own` is the profile in the run's folder, which takes precedence.
 fn nearest_matches<F: Clone>(
     run: &Run,
-    folder: &Path,
-    store: &Store,
-    found_in: impl Fn(&Path) -> Option<F>,
+    own: Option<F>,
+    stored: &[Stored<F>],
     profiled: impl Fn(&F) -> &ProfiledWorkload,
 ) -> Vec<F> {
-    let mut known: Vec<((bool, Duration), F)> = store
-        .run_folders()
-        .iter()
-        .filter_map(|other| {
-            let found = found_in(other)?;
-            let is_of_another =
-                ProfiledBuild::read(&other.join(PROFILE_FOLDER)).taken_by.as_ref() != Some(&run.run_id);
-            Some(((is_of_another, time_between(run, other)), found))
-        })
-        .collect();
-    // The sort is stable, so ties keep the order of the folders' names, which sort by time.
-    known.sort_by_key(|(apart, _)| *apart);
-    let all: Vec<F> = found_in(folder).into_iter().chain(known.into_iter().map(|(_, found)| found)).collect();
-    let of = |row: &Row| all.iter().find(|found| matches_result(profiled(found), run, row)).cloned();
-    run.rows.iter().filter_map(of).collect()
+    let distance =
+        |one: &&Stored<F>| (one.taken_by.as_ref() != Some(&run.run_id), time_between(run, &one.run_folder));
+    let mut all = Vec::new();
+    for row in &run.rows {
+        let matches = |found: &F| matches_result(profiled(found), run, row);
+        // Of equally near ones, this is the first in the order of the folders' names, which sort by time.
+        let nearest = stored.iter().filter(|one| matches(&one.found)).min_by_key(distance);
+        all.extend(own.as_ref().filter(|own| matches(own)).or(nearest.map(|one| &one.found)).cloned());
+    }
+    all
 }
 
 fn read_profile(run_folder: &Path) -> Option<FoundProfile> {
@@ -89,9 +117,14 @@ fn matches_result(profiled: &ProfiledWorkload, run: &Run, row: &Row) -> bool {
     let same_code = !is_known_commit || profiled.commit == run.manifest.commit;
     let here = run.manifest.machine.fingerprint.as_str();
     let same_machine = profiled.machine.is_empty() || profiled.machine == here;
-    let same_work = (&profiled.protocol, &profiled.scenario, &profiled.settings)
-        == (&row.protocol, &row.plan.name, &row.settings);
-    same_work && same_code && same_machine
+    profiled.is_of(row) && same_code && same_machine
+}
+
+impl ProfiledWorkload {
+    /// Returns whether this is the row's protocol and scenario, with the row's settings.
+    pub fn is_of(&self, row: &Row) -> bool {
+        (&self.protocol, &self.scenario, &self.settings) == (&row.protocol, &row.plan.name, &row.settings)
+    }
 }
 
 #[cfg(test)]

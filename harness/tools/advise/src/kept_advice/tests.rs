@@ -13,7 +13,7 @@ use consensus_bench_profile::{
 };
 
 #[test]
-fn usual_allocations_are_tracked_per_virtual_time_combination() {
+fn usual_allocations_are_those_of_earlier_runs_with_the_same_settings_and_combination() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let taking = |lan: f64, wan: f64| {
@@ -27,10 +27,18 @@ fn usual_allocations_are_tracked_per_virtual_time_combination() {
         }
         results
     };
+    let swept = |mut run: Run| Row {
+        settings: [("batch".into(), 256.0)].into(),
+        variant: vec!["batch=256".into()],
+        ..run.rows.remove(0)
+    };
     let mut history = History::open(&store.history_path()).unwrap();
     for earlier in ["a", "b", "c"] {
         let run = Run { run_id: earlier.into(), ..taking(100.0, 400.0) };
-        history.record(&run, &run.rows[0], &Retention::default()).unwrap();
+        history.record_at(&run, &run.rows[0], &Retention::default(), 0).unwrap();
+        // Neither a later run nor another value of a sweep is usual for that row.
+        history.record_at(&run, &taking(10.0, 40.0).rows[0], &Retention::default(), i64::MAX - 1).unwrap();
+        history.record_at(&run, &swept(taking(10.0, 40.0)), &Retention::default(), 0).unwrap();
     }
     let found = |now: Run| -> Vec<(String, String)> {
         let background = background_of(home.path(), &now, &store);
@@ -38,7 +46,9 @@ fn usual_allocations_are_tracked_per_virtual_time_combination() {
         found.map(|one| (one.rule, one.cell.unwrap().topology)).collect()
     };
     assert_eq!(found(taking(300.0, 400.0)), [("allocation-heavy".to_string(), "lan".to_string())]);
-    assert_eq!(found(taking(100.0, 400.0)), []);
+    let mut sweep = taking(100.0, 400.0);
+    sweep.rows.push(swept(taking(10.0, 40.0)));
+    assert_eq!(found(sweep), []);
 }
 
 #[test]

@@ -6,9 +6,9 @@ use crate::{History, MetricPoint, Summary, TrialEntry, timestamp};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::task::Task;
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{Table, full_tables, is_rising, legend, variant_among};
+use consensus_bench_table::{Table, full_tables, is_rising, legend, variants};
+use serde_json::json;
 
 /// A minute in milliseconds.
 const MINUTE_MS: i64 = 60_000;
@@ -22,11 +22,11 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
     let heads = ["id", "when", "namespace", "key", "outcome", "commits/s", "p99", "kept"];
     let mut table = Table::new(&heads).right_aligned(&[0, 5, 6]);
     let mut numbers = Vec::new();
-    let results: Vec<Option<Row>> = entries.iter().map(|entry| load_result(history, entry)).collect();
-    for (entry, result) in entries.iter().zip(&results) {
+    let (keys, headlines) = keys_with(history, &entries.iter().collect::<Vec<_>>(), rate_and_p99);
+    for ((entry, key), headline) in entries.iter().zip(keys).zip(headlines) {
         // The summary has no value if the entry's numbers are withheld.
-        let with_numbers = entry.throughput_per_s.or(entry.response_ns_p99).and(result.as_ref());
-        let (rate, kind, p99) = with_numbers.map(rate_and_p99).unwrap_or_default();
+        let (rate, kind, p99) =
+            entry.throughput_per_s.or(entry.response_ns_p99).and(headline).unwrap_or_default();
         let mut shown = |number: Option<Number>, kind: &str| {
             let Some(number) = number else { return NOTHING.into() };
             let text = format!("{kind}{}", number.value_text());
@@ -37,7 +37,7 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
             entry.id.to_string(),
             format_recorded_time(entry),
             entry.namespace.clone(),
-            marked_key(entry) + &differences(entry, result.as_ref(), entries.iter().zip(&results)),
+            key,
             entry.outcome.clone(),
             shown(rate, kind),
             shown(p99, ""),
@@ -47,16 +47,43 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
     table.terminal() + &footnotes(entries, &numbers)
 }
 
-/// Returns what tells an entry's row from the others with its key, as the end of that key.
-fn differences<'a>(
-    entry: &Summary,
-    row: Option<&Row>,
-    all: impl Iterator<Item = (&'a Summary, &'a Option<Row>)>,
-) -> String {
-    let Some(row) = row else { return String::new() };
-    let alike = all.filter(|(other, _)| other.key == entry.key).filter_map(|(_, row)| row.as_ref());
-    let further = variant_among(alike, row).into_iter().filter(|part| !row.variant.contains(part));
-    further.map(|part| format!(" {part}")).collect()
+/// Returns the [distinct key](distinct_keys) of each entry, and what `take` finds in its row. That is `None` if the row
+/// is unreadable, for example because a later version wrote it.
+fn keys_with<T>(
+    history: &History,
+    entries: &[&Summary],
+    mut take: impl FnMut(&Row) -> T,
+) -> (Vec<String>, Vec<Option<T>>) {
+    let mut rows = Vec::new();
+    let mut taken = Vec::new();
+    for entry in entries {
+        let mut row = history.get(entry.id).ok().map(|entry| entry.row);
+        taken.push(row.as_ref().map(&mut take));
+        // The numbers of thousands of rows may not fit into memory.
+        row.iter_mut().for_each(Row::withhold);
+        rows.push(row);
+    }
+    (distinct_keys(entries, &rows), taken)
+}
+
+/// Returns each entry's marked key, followed by what tells its row from the others with that key.
+fn distinct_keys(entries: &[&Summary], rows: &[Option<Row>]) -> Vec<String> {
+    let mut by_key: BTreeMap<&str, (Vec<usize>, Vec<&Row>)> = BTreeMap::new();
+    for (index, (entry, row)) in entries.iter().zip(rows).enumerate() {
+        let Some(row) = row else { continue };
+        let (indexes, alike) = by_key.entry(&entry.key).or_default();
+        indexes.push(index);
+        alike.push(row);
+    }
+    let mut keys: Vec<String> = entries.iter().map(|entry| marked_key(entry)).collect();
+    for (indexes, alike) in by_key.into_values() {
+        for ((index, row), variant) in indexes.into_iter().zip(&alike).zip(variants(&alike)) {
+            keys[index].extend(
+                variant.iter().filter(|part| !row.variant.contains(part)).flat_map(|part| [" ", part]),
+            );
+        }
+    }
+    keys
 }
 
 /// Returns the rate that a row's table shows, the words before it, and the p99 at that rate. A row that tries many
@@ -71,12 +98,6 @@ fn rate_and_p99(row: &Row) -> (Option<Number>, &'static str, Option<Number>) {
     } else {
         (row.number(metric::THROUGHPUT_PER_S), "", row.number(metric::RESPONSE_NS_P99))
     }
-}
-
-/// Returns an entry's full result, which holds the kinds of its numbers. Returns `None` if it is unreadable, for
-/// example because a later version wrote it.
-fn load_result(history: &History, entry: &Summary) -> Option<Row> {
-    history.get(entry.id).ok().map(|entry| entry.row)
 }
 
 /// Formats trials as a table, in the given order.
@@ -112,19 +133,19 @@ pub(super) fn points(history: &History, points: &[MetricPoint]) -> String {
     let mut table =
         Table::new(&["id", "when", "key", name, "interval or range", "run"]).right_aligned(&[0, 3, 4]);
     let mut numbers = Vec::new();
-    let mut tasks: BTreeMap<&str, Vec<Task>> = BTreeMap::new();
-    let entries = || points.iter().map(|point| &point.summary);
-    let rows: Vec<Option<Row>> = entries().map(|entry| load_result(history, entry)).collect();
-    for (entry, row) in entries().zip(&rows) {
-        let row = row.as_ref();
-        let number = row.and_then(|row| Some(row.number_of(row.metric(&key)?)));
-        let work = row.map(|row| task_number(tasks.entry(&entry.key).or_default(), row.task()));
+    let mut tasks: BTreeMap<&str, BTreeMap<String, usize>> = BTreeMap::new();
+    let entries: Vec<&Summary> = points.iter().map(|point| &point.summary).collect();
+    let (keys, found) = keys_with(history, &entries, |row| {
+        (row.metric(&key).map(|metric| row.number_of(metric)), json!(row.task()).to_string())
+    });
+    for ((entry, name), found) in entries.iter().zip(keys).zip(found) {
+        let (number, task) = found.unzip();
+        let number = number.flatten();
+        let work = task.map(|task| task_number(tasks.entry(&entry.key).or_default(), task));
         table.add_row([
             entry.id.to_string(),
             format_recorded_time(entry),
-            marked_key(entry)
-                + &differences(entry, row, entries().zip(&rows))
-                + &work.filter(|&work| work > 1).map_or(String::new(), |work| format!(" ({work})")),
+            name + &work.filter(|&work| work > 1).map_or(String::new(), |work| format!(" ({work})")),
             number.as_ref().map_or(NOTHING.into(), Number::value_text),
             number.as_ref().and_then(Number::bounds_text).unwrap_or(NOTHING.into()),
             entry.run_id.clone(),
@@ -140,12 +161,10 @@ pub(super) fn points(history: &History, points: &[MetricPoint]) -> String {
     table.terminal() + &footnotes(points.iter().map(|point| &point.summary), &numbers) + other_work
 }
 
-/// Returns the position of `task` in `known`, starting at 1. A new task is appended.
-fn task_number(known: &mut Vec<Task>, task: Task) -> usize {
-    1 + known.iter().position(|other| *other == task).unwrap_or_else(|| {
-        known.push(task);
-        known.len() - 1
-    })
+/// Returns the number of a serialized task among the `known` ones, starting at 1. A new task gets the next number.
+fn task_number(known: &mut BTreeMap<String, usize>, task: String) -> usize {
+    let next = known.len() + 1;
+    *known.entry(task).or_insert(next)
 }
 
 /// Formats an entry with its origin, its table and all its metrics.

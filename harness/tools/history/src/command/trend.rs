@@ -1,15 +1,17 @@
 //! `consensus-bench history trend`: shows lasting changes over many runs.
 
+mod conditions;
+
 use crate::{
     DEFAULT_SIGNIFICANCE, Direction, Drift, History, LevelChange, MOST_OBSERVATIONS, MetricSeries,
     Observation, SeriesOptions, Trend, Trends, drifts,
 };
-use consensus_bench_compare::same_scenario;
 use consensus_bench_process::output::say;
 use consensus_bench_stats::median;
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
 
+use self::conditions::Conditions;
 use super::{Failure, Filters, Format, no_match_message, open_history, text};
 
 /// The target width of a sparkline, in characters.
@@ -72,20 +74,22 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
 
 /// Formats the selected trends, followed by a summary of the analysed series.
 fn format_trends(history: &History, trends: &Trends, is_shown: impl Fn(&Trend) -> bool) -> String {
-    let shown = trends.trends.iter().filter(|trend| is_shown(trend));
-    let mut paragraphs: Vec<String> =
-        shown.map(|trend| format_trend(history, trend, &trends.trends, trends.fewest_observations)).collect();
+    let mut conditions = Conditions::of(history, &trends.trends);
+    let mut paragraphs = Vec::new();
+    for trend in trends.trends.iter().filter(|trend| is_shown(trend)) {
+        paragraphs.push(format_trend(trend, conditions.describe(&trend.series), trends.fewest_observations));
+    }
     paragraphs.push(format_summary(trends));
     paragraphs.join("\n\n")
 }
 
 /// Formats a trend with its name, its sparkline and its changes.
-fn format_trend(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String {
+fn format_trend(trend: &Trend, conditions: Option<String>, fewest: usize) -> String {
     let series = &trend.series;
     let count = trend.series.observations.len();
     let place = series.fingerprint.as_ref().map_or("any machine".into(), |print| format!("machine {print}"));
     let mut lines = format!("{} of {}, namespace {}, {place}\n", series.metric, series.key, series.namespace);
-    if let Some(conditions) = describe_conditions(history, series, all) {
+    if let Some(conditions) = conditions {
         lines += &format!("{conditions}\n");
     }
     if count < fewest {
@@ -149,32 +153,6 @@ fn change_row(series: &MetricSeries, shape: &str, change: &LevelChange, last: &O
         change.first.run_id.clone(),
         change.first.entry.to_string(),
     ]
-}
-
-/// Describes what distinguishes a series from others of the same name: its settings, and how its work differs from that
-/// of the newest series.
-fn describe_conditions(history: &History, series: &MetricSeries, all: &[Trend]) -> Option<String> {
-    let newest =
-        |series: &MetricSeries| series.observations.last().map(|last| (last.recorded_unix_ms, last.entry));
-    let reference = all
-        .iter()
-        .map(|trend| &trend.series)
-        .filter(|other| other.namespace == series.namespace && other.key == series.key)
-        .max_by_key(|other| newest(other))?;
-    let settings = series.settings.iter().map(|(name, value)| format!("{name} = {value}"));
-    let mut reported: Vec<String> = settings.collect();
-    let row_of = |series: &MetricSeries| Some(history.get(series.observations.last()?.entry).ok()?.row);
-    let row = row_of(series)?;
-    let newer = row_of(reference)?;
-    reported.extend(row.features.iter().flat_map(|all| &all.own).map(|name| format!("cargo feature {name}")));
-    if row.has_lost_its_timeline() {
-        reported.push("recorded without the events of its timeline".into());
-    } else if !newer.has_lost_its_timeline() {
-        let other_work = newer.task().difference(&row.task()).map(|difference| difference.to_string());
-        let difference = other_work.or_else(|| same_scenario(&reference.scenario, &series.scenario).err());
-        reported.extend(difference.map(|difference| format!("differs from newer runs: {difference}")));
-    }
-    (!reported.is_empty()).then(|| reported.join(", "))
 }
 
 /// Draws the values as a sparkline scaled from their minimum to their maximum, with a vertical line at each step.

@@ -1,7 +1,7 @@
 //! `consensus-bench model`: fits a performance model to runs and prints its predictions.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -133,6 +133,15 @@ fn parse_setting(text: &str) -> Result<(String, f64), String> {
     parsed.into_iter().next().ok_or_else(|| "expected NAME=VALUE with a numeric value".into())
 }
 
+/// Writes a model, and creates its folder if necessary.
+fn write_model(path: &Path, model: &DeployedModel) -> Result<(), Failure> {
+    if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
+        std::fs::create_dir_all(folder)
+            .map_err(|source| FileError::Unwritable { path: folder.into(), source })?;
+    }
+    Ok(file::write_deployed(path, model)?)
+}
+
 impl ModelCommand {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
@@ -168,15 +177,7 @@ impl ModelCommand {
                  --protocol {protocol} --scenario scalability,throughput` measures enough"
             )));
         }
-        let path = self
-            .output
-            .clone()
-            .unwrap_or_else(|| store.home.join(MODELS_FOLDER).join(file_name(&self.protocol, "json")));
-        if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-            std::fs::create_dir_all(folder)
-                .map_err(|source| FileError::Unwritable { path: folder.into(), source })?;
-        }
-        file::write_deployed(&path, &fitted)?;
+        let kept = self.keep(&fitted, &store.home)?;
         let found = self.predictions(registration, &fitted, &runs)?;
         match self.format {
             Format::Text => {
@@ -184,7 +185,9 @@ impl ModelCommand {
                 if !found.is_empty() {
                     say!("\n{}", predictions(&found));
                 }
-                say!("\nkept in {}", path.display());
+                if let Some(path) = kept {
+                    say!("\nkept in {}", path.display());
+                }
             }
             Format::Json => {
                 let of_place = |(place, deployment): Place| {
@@ -201,6 +204,19 @@ impl ModelCommand {
             }
         }
         Ok(EXIT_OK)
+    }
+
+    /// Writes the model and returns its path. Without `--output`, a home that is read-only or full is no error.
+    fn keep(&self, model: &DeployedModel, home: &Path) -> Result<Option<PathBuf>, Failure> {
+        let usual = home.join(MODELS_FOLDER).join(file_name(&self.protocol, "json"));
+        let path = self.output.clone().unwrap_or(usual);
+        match write_model(&path, model) {
+            Err(failure) if self.output.is_none() => {
+                note!("the model is not kept: {}", failure.message);
+                Ok(None)
+            }
+            written => written.map(|()| Some(path)),
+        }
     }
 
     /// Predicts every requested setting in every environment that has a law for it. Fails if a setting has a law in

@@ -1,6 +1,8 @@
 //! The data that a report is made of: results, histograms, advice, flame graphs and trends. All of it is read before
 //! anything is drawn.
 
+mod together;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,17 +14,17 @@ use consensus_bench_data::metric;
 use consensus_bench_data::results::{Advice, Ranking};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_history::{
-    AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, SeriesOptions, Trend, Trends,
+    AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, Lookback, Trend, Trends,
 };
-use consensus_bench_profile::{FoundProfile, growing, profiles_of};
+use consensus_bench_profile::{FoundProfile, StoredProfiles, growing};
 use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
 use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_store::{NamedRuns, Store, StoreError};
-use consensus_bench_table::{by_table, distinct, name_among, share_a_table, shows_numbers, variant_among};
+use consensus_bench_table::{by_table, distinct, name_among, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
 
-/// The maximum number of history entries read for a scenario. Reading takes a millisecond per entry.
+/// The maximum number of history entries read for a row. The protocols of a scenario share it.
 const MAX_HISTORY_ENTRIES: u32 = 300;
 /// The metrics whose history is drawn.
 pub const TRENDS_OF: [&str; 3] =
@@ -67,13 +69,6 @@ pub struct Percentiles {
     pub row: String,
     /// The histogram of times, in nanoseconds.
     pub times: Histogram<u64>,
-}
-
-impl Percentiles {
-    /// Returns whether these times belong to the row or to one of its generators.
-    fn belongs_to(&self, scenario: &str, row: &str) -> bool {
-        self.scenario == scenario && (self.row == row || self.row.starts_with(&generator_prefix(row)))
-    }
 }
 
 /// Returns the prefix of the row names of a row's generators, used when several generators send its load.
@@ -127,101 +122,53 @@ impl Material {
 
     /// Loads the results recorded under a name, with the files beside them. Only the results are required.
     pub fn load(store: &Store, reference: &str) -> Result<Material, StoreError> {
-        let (NamedRuns { name, runs }, folder) = store.locate(reference)?;
-        let folders: Vec<Option<PathBuf>> = match &folder {
-            Some(folder) => vec![Some(folder.clone())],
-            None => runs.iter().map(|one| store.folder_of(one)).collect(),
-        };
-        let mut material = Material { folder, ..Material::of_runs(&name, runs) };
-        material.read_run_folders(store, &folders);
-        material.read_trends(&store.history_path());
+        let (mut material, folders) = Material::load_runs(store, reference)?;
+        material.read_for_rows(store, &folders);
         Ok(material)
+    }
+
+    /// Loads the results under several names and [combines](Material::together) them. Also returns the number of rows
+    /// that later ones have replaced. Nothing more is read for those.
+    pub fn load_together(store: &Store, references: &[String]) -> Result<(Material, usize), StoreError> {
+        let loaded: Result<Vec<_>, _> =
+            references.iter().map(|one| Material::load_runs(store, one)).collect();
+        let (parts, folders): (Vec<_>, Vec<_>) = loaded?.into_iter().unzip();
+        let given = parts.iter().flat_map(Material::results).count();
+        let mut all = Material::together(parts);
+        all.read_for_rows(store, &folders.concat());
+        let replaced = given - all.results().count();
+        Ok((all, replaced))
     }
 
     /// Loads and combines the runs of all targets of one `cargo bench`.
     pub fn of_targets(store: &Store, runs: &[String]) -> Result<Material, StoreError> {
-        let parts: Result<_, _> = runs.iter().map(|run| Material::load(store, run)).collect();
         let name = format!("{} targets of one cargo bench", runs.len());
-        Ok(Material { name, ..Material::together(parts?) })
+        Ok(Material { name, ..Material::load_together(store, runs)?.0 })
     }
 
     /// Creates material from a run that is already loaded, and reads the other files in its folder.
     pub fn of_run(store: &Store, run: Run, folder: &Path) -> Material {
         let mut material =
             Material { folder: Some(folder.into()), ..Material::of_runs(&run.run_id.clone(), vec![run]) };
-        material.read_run_folders(store, &[Some(folder.into())]);
-        material.read_trends(&store.history_path());
+        material.read_for_run(folder);
+        material.read_for_rows(store, &[Some(folder.into())]);
         material
     }
 
-    /// Combines several materials. If a row occurs in more than one, the last occurrence is kept. Rows that differ in a
-    /// setting or in their cargo features are different rows.
-    pub fn together(mut parts: Vec<Material>) -> Material {
-        let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
-        let mut all = Material::of_runs(&names.join(" + "), Vec::new());
-        let rows: Vec<Row> = parts.iter().flat_map(Material::results).cloned().collect();
-        parts.iter_mut().for_each(|part| part.name_variants_among(&rows));
-        for index in 0..parts.len() {
-            let (earlier, later) = parts.split_at_mut(index + 1);
-            earlier[index].drop_superseded(&later.iter().flat_map(Material::results).collect::<Vec<_>>());
-        }
-        for mut part in parts {
-            all.percentiles.append(&mut part.percentiles);
-            all.runs.append(&mut part.runs);
-            all.profiles.append(&mut part.profiles);
-            all.growth.append(&mut part.growth);
-            all.criterion = part.criterion.or(all.criterion);
-            all.trends.append(&mut part.trends);
-            all.not_read.append(&mut part.not_read);
-            all.add_advice(part.advice);
-        }
-        all.rankings = stored_or_computed_rankings(&all.runs);
-        all
-    }
-
-    /// Gives each row the variant that tells it from all of `rows`, also in its response times and its advice.
-    fn name_variants_among(&mut self, rows: &[Row]) {
-        let mut advised = BTreeSet::new();
-        let own: Vec<Row> = self.results().cloned().collect();
-        for row in self.runs.iter_mut().flat_map(|run| &mut run.rows) {
-            let variant = variant_among(rows.iter().filter(|other| share_a_table(other, row)), row);
-            if variant.is_empty() {
-                continue;
-            }
-            // The advice already names what varies within this material.
-            let within = variant_among(own.iter(), row);
-            let added: Vec<String> = variant.iter().filter(|part| !within.contains(part)).cloned().collect();
-            if let Some(advice) = &mut self.advice
-                && advised.insert((row.plan.name.clone(), row.protocol.clone()))
-            {
-                advice::name_variant(advice, row, &added);
-            }
-            let former = row.row_name();
-            row.variant = variant;
-            for times in self.percentiles.iter_mut().filter(|one| one.belongs_to(&row.plan.name, &former)) {
-                times.row = times.row.replacen(&former, &row.row_name(), 1);
-            }
-        }
-    }
-
-    /// Drops the rows that `later` ones measure again, with their response times and their advice.
-    fn drop_superseded(&mut self, later: &[&Row]) {
-        let is_superseded = |row: &Row| later.iter().any(|later| supersedes(later, row));
-        let dropped: Vec<Row> = self.results().filter(|row| is_superseded(row)).cloned().collect();
-        self.drop_rows(is_superseded);
-        self.percentiles
-            .retain(|one| !later.iter().any(|row| one.belongs_to(&row.plan.name, &row.row_name())));
-        let has =
-            |row: &Row, protocol: &str, scenario: &str| row.protocol == protocol && row.plan.name == scenario;
-        let is_kept = |protocol: &str, scenario: &str| {
-            self.runs.iter().flat_map(|run| &run.rows).any(|row| has(row, protocol, scenario))
-                || !dropped.iter().any(|row| has(row, protocol, scenario))
+    /// Loads the runs under a name with the files that are about a whole run, and returns the folder of each run too.
+    fn load_runs(store: &Store, reference: &str) -> Result<(Material, Vec<Option<PathBuf>>), StoreError> {
+        let (NamedRuns { name, runs }, folder) = store.locate(reference)?;
+        let folders: Vec<Option<PathBuf>> = match &folder {
+            Some(folder) => vec![Some(folder.clone())],
+            None => runs.iter().map(|one| store.folder_of(one)).collect(),
         };
-        if let Some(advice) = &mut self.advice {
-            advice.recommendations.retain(|one| is_kept(&one.protocol, &one.scenario));
-            advice.symptoms.retain(|one| is_kept(&one.protocol, &one.scenario));
-            advice.withheld.retain(|one| is_kept(&one.protocol, &one.scenario));
+        let mut material = Material { folder, ..Material::of_runs(&name, runs) };
+        // Several rows of a baseline may come from the same run.
+        let mut read = BTreeSet::new();
+        for folder in folders.iter().flatten().filter(|folder| read.insert(*folder)) {
+            material.read_for_run(folder);
         }
+        Ok((material, folders))
     }
 
     /// Returns all results, in the order in which they ran.
@@ -264,24 +211,30 @@ impl Material {
         by_scenario(self.results())
     }
 
-    fn read_run_folders(&mut self, store: &Store, folders: &[Option<PathBuf>]) {
-        let mut read = BTreeSet::new();
+    /// Reads a run's advice, its link to Criterion's report and its growth.
+    fn read_for_run(&mut self, folder: &Path) {
+        self.read_advice(folder);
+        match super::criterion_link::read(folder) {
+            Ok(page) => self.criterion = page.or(self.criterion.take()),
+            Err(error) => self.not_read.push(error.to_string()),
+        }
+        match growing::read(folder) {
+            Ok(growth) => self.growth.extend(growth),
+            Err(error) => self.not_read.push(error.to_string()),
+        }
+    }
+
+    /// Reads the response times, profiles and trends of the rows. `folders` has the folder of each run.
+    fn read_for_rows(&mut self, store: &Store, folders: &[Option<PathBuf>]) {
+        let profiles = StoredProfiles::read(store);
         for (index, folder) in folders.iter().enumerate() {
             let Some(folder) = folder else { continue };
             self.read_percentiles(index, folder);
-            // Several rows of a baseline may come from the same run, whose advice is read only once.
-            if read.insert(folder) {
-                self.read_advice(folder);
-                match super::criterion_link::read(folder) {
-                    Ok(page) => self.criterion = page.or(self.criterion.take()),
-                    Err(error) => self.not_read.push(error.to_string()),
-                }
-                match growing::read(folder) {
-                    Ok(growth) => self.growth.extend(growth),
-                    Err(error) => self.not_read.push(error.to_string()),
-                }
-            }
-            self.read_profiles(profiles_of(&self.runs[index], folder, store));
+            self.read_profiles(profiles.of(&self.runs[index], folder));
+        }
+        match load_trends(&store.history_path(), self) {
+            Ok(trends) => self.trends = trends,
+            Err(error) => self.not_read.push(format!("history: {error}")),
         }
     }
 
@@ -339,14 +292,6 @@ impl Material {
             }
         }
     }
-
-    /// Reads the trends of the series with the same machine, scenario and settings as the runs.
-    fn read_trends(&mut self, history: &Path) {
-        match load_trends(history, &self.runs) {
-            Ok(trends) => self.trends = trends,
-            Err(error) => self.not_read.push(format!("history: {error}")),
-        }
-    }
 }
 
 /// Adds the wake-up delays of sleeping threads to a scenario's machine row, which combines the delays of all its rows.
@@ -395,13 +340,6 @@ pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ro
     by_table(rows, |_, _| true).into_iter().map(titled).collect()
 }
 
-/// Returns whether a later row measures an earlier one again.
-fn supersedes(later: &Row, earlier: &Row) -> bool {
-    later.protocol == earlier.protocol
-        && later.row_name() == earlier.row_name()
-        && share_a_table(later, earlier)
-}
-
 /// Returns the rankings of the runs. A single finished run has stored its rankings, so they are not computed again.
 fn stored_or_computed_rankings(runs: &[Run]) -> Vec<Ranking> {
     match runs {
@@ -410,24 +348,22 @@ fn stored_or_computed_rankings(runs: &[Run]) -> Vec<Ranking> {
     }
 }
 
-fn load_trends(history: &Path, runs: &[Run]) -> Result<Vec<Trend>, HistoryError> {
+/// Returns the trends of the series with the same machine, scenario and settings as the material's rows.
+fn load_trends(history: &Path, material: &Material) -> Result<Vec<Trend>, HistoryError> {
     let Some(history) = History::open_existing(history)? else { return Ok(Vec::new()) };
+    let mut protocols: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for row in material.results() {
+        protocols.entry(&row.plan.name).or_default().insert(&row.protocol);
+    }
     let mut all = AllSeries::default();
-    for run @ Run { rows, .. } in runs {
-        for row in rows.iter().filter(|row| row.plan.work.needs_phases()) {
-            let peers = rows.iter().filter(|other| other.plan.name == row.plan.name).count();
-            let limit = MAX_HISTORY_ENTRIES.div_ceil(peers as u32);
-            let here = history.series_like(row, Some(limit), &SeriesOptions::default())?.into_iter().filter(
-                |series| {
-                    TRENDS_OF.contains(&series.metric.as_str())
-                        && series.observations.len() > 1
-                        && series
-                            .fingerprint
-                            .as_ref()
-                            .is_none_or(|known| *known == run.manifest.machine.fingerprint)
-                },
-            );
-            all.series.extend(here);
+    for run in &material.runs {
+        let here = &run.manifest.machine.fingerprint;
+        for row in run.rows.iter().filter(|row| row.plan.work.needs_phases()) {
+            let limit = MAX_HISTORY_ENTRIES.div_ceil(protocols[row.plan.name.as_str()].len() as u32);
+            let lookback = Lookback { metrics: TRENDS_OF.into(), limit: Some(limit), ..Lookback::default() };
+            all.series.extend(history.series_like(row, &lookback)?.into_iter().filter(|series| {
+                series.observations.len() > 1 && series.fingerprint.as_ref().is_none_or(|known| known == here)
+            }));
         }
     }
     Ok(Trends::of(all, DEFAULT_SIGNIFICANCE).trends)

@@ -168,6 +168,33 @@ fn a_new_level_is_marked_in_the_trend() {
     assert_eq!(points.iter().filter(|point| point.hollow).count(), 1);
 }
 
+#[test]
+fn each_row_of_a_sweep_has_one_trend_of_its_own_in_combined_runs() {
+    let home = tempfile::tempdir().unwrap();
+    let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
+    let mut history = History::open(&store.history_path()).unwrap();
+    let mut run = samples::run();
+    let mut row = run.rows.iter().find(|row| row.metric(metric::THROUGHPUT_PER_S).is_some()).unwrap().clone();
+    row.disturbed.clear();
+    run.rows.clear();
+    for linger_us in [1.0, 2.0] {
+        row.settings = [("linger_us".into(), linger_us)].into();
+        row.variant = vec![format!("linger_us={linger_us}")];
+        run.rows.push(row.clone());
+        for _ in 0..2 {
+            history.record(&run, &row, &Retention::default()).unwrap();
+        }
+    }
+    let folder = store.create_run("sweep").unwrap();
+    folder.write_results(&run).unwrap();
+    let (material, replaced) = Material::load_together(&store, &[folder.id.clone(), folder.id]).unwrap();
+    let card = trend::card(&material).unwrap();
+    let lines: Vec<_> =
+        card.views[0].chart.series.iter().map(|line| (line.name.clone(), line.points.len())).collect();
+    assert_eq!(lines, [1, 2].map(|value| (format!("{} linger_us={value}", row.protocol), 2)));
+    assert_eq!(replaced, 2);
+}
+
 /// Returns the coordinates of all marks and of all points of lines in a picture.
 fn coordinates(svg: &str) -> Vec<(f64, f64)> {
     let number = |text: &str| text.parse::<f64>().unwrap();

@@ -1,6 +1,9 @@
 //! Charts of metrics over earlier runs, with their change points.
 
-use consensus_bench_history::{Direction, Trend, drifts, timestamp};
+use std::collections::BTreeMap;
+
+use consensus_bench_data::row::Row;
+use consensus_bench_history::{Direction, Trend, drifts, entry_key, timestamp};
 use consensus_bench_table::quantity;
 
 use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
@@ -14,17 +17,17 @@ const ABOUT: &str = "Earlier runs on this machine with the same scenario and set
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
+        let by_key: BTreeMap<String, &Row> = rows.all.iter().map(|&row| (entry_key(row), row)).collect();
         for metric in TRENDS_OF {
-            let here = |trend: &&Trend| {
-                trend.series.metric == metric && trend.series.key.split('/').next() == Some(rows.scenario)
-            };
-            let trends: Vec<&Trend> = material.trends.iter().filter(here).collect();
-            let Some(first) = trends.first() else { continue };
+            let of_metric = material.trends.iter().filter(|trend| trend.series.metric == metric);
+            let trends: Vec<(&Trend, &Row)> =
+                of_metric.filter_map(|trend| Some((trend, *by_key.get(&trend.series.key)?))).collect();
+            let Some((first, _)) = trends.first() else { continue };
             let chart = ChartData::lines(
                 format!("{}: {metric} over earlier runs", rows.title),
                 Axis::of("runs, oldest first", "", Scale::Linear),
                 Axis::of(metric, &first.series.unit, Scale::Linear),
-                trends.iter().map(|trend| series(trend)).collect(),
+                trends.iter().map(|(trend, row)| series(trend, rows.name_of(row), row)).collect(),
             );
             views.push(view(&rows.title, metric, chart));
         }
@@ -32,8 +35,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     card_from_views(ids::TREND, "Has it become better or worse?", ABOUT, views)
 }
 
-fn series(trend: &Trend) -> ChartSeries {
-    let protocol = trend.series.key.split('/').nth(1).unwrap_or(&trend.series.key).to_string();
+fn series(trend: &Trend, name: String, row: &Row) -> ChartSeries {
     let drifts = drifts(trend);
     let points = trend.series.observations.iter().enumerate().map(|(index, one)| {
         let mut note = timestamp(one.recorded_unix_ms);
@@ -66,10 +68,5 @@ fn series(trend: &Trend) -> ChartSeries {
         }
         ChartPoint { note, hollow: change.is_some(), ..ChartPoint::at(index as f64 + 1.0, one.value) }
     });
-    ChartSeries {
-        name: protocol.clone(),
-        protocol: Some(protocol),
-        style: Style::Line,
-        points: points.collect(),
-    }
+    ChartSeries { name, protocol: Some(row.protocol.clone()), style: Style::Line, points: points.collect() }
 }
