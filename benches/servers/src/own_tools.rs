@@ -10,6 +10,7 @@ use consensus_bench::exit::{EXIT_OK, final_code};
 use consensus_bench::load::ClosedLoop;
 use consensus_bench::output::say;
 use consensus_bench::stats::median;
+use consensus_bench_owned::Temporary;
 use protocol_core::{Cluster, LaunchSpec, NetworkSpec, Protocol, StorageSpec};
 use protocol_live::{CONNECTIONS, Finished, Server, run_to_end};
 
@@ -148,7 +149,7 @@ pub(crate) fn compare(servers: &[Server]) -> ExitCode {
 /// Measures interleaved rounds with many clients and with one. Each pair holds our speed and the tool's.
 fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> anyhow::Result<[[Speed; 2]; 2]> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let folder = tempfile::tempdir()?;
+    let folder = Temporary::folder()?;
     let mut spec = LaunchSpec::in_memory(NODES);
     spec.network = NetworkSpec::tcp();
     spec.storage = StorageSpec::Wal { folder: folder.path().into() };

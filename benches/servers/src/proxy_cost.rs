@@ -8,6 +8,7 @@ use consensus_bench::exit::{EXIT_OK, final_code};
 use consensus_bench::output::say;
 use consensus_bench::stats::median;
 use consensus_bench::suite::Suite;
+use consensus_bench_owned::Temporary;
 use protocol_core::{Command, CommandId, Protocol, submit_and_wait};
 use protocol_live::PROXY;
 
@@ -37,8 +38,8 @@ pub fn proxy_cost(suite: &Suite) -> ExitCode {
 
 /// Returns the ratio of the median latency with the proxy to that without it, from two interleaved clusters.
 fn cost_of_proxy(protocol: &dyn Protocol, commands: u64) -> anyhow::Result<f64> {
-    let with = tempfile::tempdir()?;
-    let without = tempfile::tempdir()?;
+    let with = Temporary::folder()?;
+    let without = Temporary::folder()?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let clusters = [
             launch(protocol, with.path(), (&PROXY, 1.0)).await?,

@@ -44,6 +44,7 @@ mod quorums;
 mod receipts;
 mod register_slips;
 mod released_homes;
+mod removal;
 mod report;
 mod restarts;
 mod series;

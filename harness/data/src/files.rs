@@ -1,9 +1,6 @@
 //! Atomic file writes (write to a temporary file, sync, rename), and reading of result files with errors that name the
 //! file, the position and the remedy.
-//!
-//! Folders are protected by locks: a process that obtains the exclusive lock of a folder may remove its temporary files.
 
-mod leftovers;
 mod name;
 mod writing;
 
@@ -22,7 +19,6 @@ use crate::results::SCHEMA_VERSION;
 use crate::row::Run;
 use crate::text::to_utf_8;
 
-pub use leftovers::{hold, hold_until_the_end, remove_leftovers};
 pub use name::file_name;
 pub use writing::{
     Writing, check_writable, has_no_reader, is_standard_output, is_stdout_reserved, is_written_into,

@@ -2,7 +2,6 @@
 
 pub mod file_system;
 
-use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::Path;
 use std::time::Instant;
@@ -104,10 +103,9 @@ pub fn short_digest(identity: &str) -> String {
     format!("{:012x}", digest >> 16)
 }
 
-/// Times small appends with `fdatasync` to a file in `folder`, and then removes the file.
+/// Times small appends with `fdatasync` to a file without a name in `folder`.
 pub fn calibrate_fsync(folder: &Path) -> std::io::Result<FsyncCalibration> {
-    let path = folder.join("fsync-calibration");
-    let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
+    let mut file = tempfile::tempfile_in(folder)?;
     let mut times = Histogram::<u64>::new_with_bounds(1, MAX_FLUSH_NS, 3).map_err(std::io::Error::other)?;
     for _ in 0..CALIBRATION_FLUSHES {
         let started = Instant::now();
@@ -115,8 +113,6 @@ pub fn calibrate_fsync(folder: &Path) -> std::io::Result<FsyncCalibration> {
         file.sync_data()?;
         times.saturating_record(started.elapsed().as_nanos() as u64);
     }
-    drop(file);
-    std::fs::remove_file(path)?;
     Ok(FsyncCalibration {
         p50_ns: times.value_at_quantile(0.5),
         p99_ns: times.value_at_quantile(0.99),

@@ -10,11 +10,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use consensus_bench_data::files::hold;
+use consensus_bench_owned::Temporary;
 use consensus_bench_process::named_manifests::file_beside;
 use consensus_bench_store::{ProgramError, write_with_symbols};
 use protocol_core::locked;
-use tempfile::TempDir;
 
 use crate::comparison::PairedComparison;
 use crate::error::ComparisonError;
@@ -29,9 +28,7 @@ const MAX_BYTES: u64 = 2_000_000_000;
 pub(super) struct FreshFiles(Mutex<Result<Copies, ComparisonError>>);
 
 struct Copies {
-    folder: TempDir,
-    /// The lock that keeps other processes from removing the folder as a leftover.
-    _held: Option<File>,
+    folder: Temporary,
     /// Each program without its debug sections.
     stripped: BTreeMap<PathBuf, PathBuf>,
     count: u64,
@@ -69,11 +66,8 @@ fn no_room(folder: &Path, error: &io::Error) -> ComparisonError {
 impl Copies {
     fn new(home: &Path, programs: BTreeSet<&Path>) -> io::Result<Copies> {
         fs::create_dir_all(home).ok();
-        let held = hold(home);
-        let mut builder = tempfile::Builder::new();
-        builder.prefix(".side-by-side-");
         // A store that is only read can still be compared.
-        let folder = builder.tempdir_in(home).or_else(|_| builder.tempdir())?;
+        let folder = Temporary::folder_in(home).or_else(|_| Temporary::folder())?;
         let mut stripped = BTreeMap::new();
         let mut bytes = 0;
         for (index, program) in programs.into_iter().enumerate() {
@@ -88,7 +82,7 @@ impl Copies {
             stripped.insert(program.into(), path);
         }
         let count = (MAX_BYTES / bytes.max(1)).clamp(MIN_COPIES, MAX_COPIES);
-        Ok(Copies { folder, _held: held, stripped, count })
+        Ok(Copies { folder, stripped, count })
     }
 
     fn get(&self, program: &Path, round: u64) -> io::Result<PathBuf> {

@@ -10,13 +10,13 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load::burn;
 use consensus_bench_load::progress::Progress;
+use consensus_bench_owned::Temporary;
 use consensus_bench_run::block::{ROUND_LIMIT, heap_after, measure_open, require_safe};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{Limits, RunError, complete};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite};
 use serde::{Deserialize, Serialize};
-use tempfile::TempDir;
 
 use crate::block::{BLOCK_VERSION, Block, measure_closed_block, measure_saturated_block};
 use crate::quantity::BlockQuantity;
@@ -86,7 +86,7 @@ impl Readings {
 
 impl RowBlock {
     /// Returns the block's protocol on its cluster, and a folder for the logs.
-    pub fn prepare(&self, suite: &Suite) -> Result<(Job, TempDir), RunError> {
+    pub fn prepare(&self, suite: &Suite) -> Result<(Job, Temporary), RunError> {
         let known = suite.get(&self.protocol).map_err(|error| RunError::Failed(error.to_string()))?;
         let registration = Registration { settings: self.settings.clone(), ..known.clone() };
         let in_memory = matches!(self.load, BlockLoad::Saturated { .. }).then(folder_in_memory).flatten();

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use consensus_bench_load::interrupt;
+use consensus_bench_owned::Temporary;
 pub use protocol_live::{Capture, die_with_parent_in_foreground};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -114,9 +115,9 @@ pub fn ask_within<T: DeserializeOwned>(
     // Clear the environment, because its size shifts the stack and thereby changes the speed of unrelated code.
     command.env_clear().env(VARIABLE, "1").envs(needed_to_start());
     // A stored program may not look for an on-disk temporary folder by itself.
-    if let Some(beside) = program.parent().filter(|_| in_memory(&std::env::temp_dir()).is_some()) {
-        command.env("TMPDIR", beside);
-    }
+    let beside = program.parent().filter(|_| in_memory(&std::env::temp_dir()).is_some());
+    let on_disk = beside.and_then(|folder| Temporary::folder_in(folder).ok());
+    command.envs(on_disk.iter().map(|folder| ("TMPDIR", folder.path())));
     serde_json::from_str(&answer_of(command, &question, limit, program)?).map_err(|error| {
         let reason = format!("its response can't be parsed ({error})");
         ChildError::NotUnderstood { program: program.into(), reason }

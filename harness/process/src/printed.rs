@@ -1,22 +1,23 @@
 //! Diverts what a library prints, so that the standard streams carry only the harness's own output.
 //!
-//! The text is collected in a temporary file, which remains if the process is killed. When the work ends, it is saved
-//! under a name that is reported, and a failure also shows its last lines.
+//! The text is collected in a temporary file, which remains until the next command if the process is killed. When the work
+//! ends, it is saved under a name that is reported, and a failure also shows its last lines.
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::SeqCst};
 
+use consensus_bench_owned::{Temporary, remove_leftovers};
 use protocol_core::notices::{Stream, keep_streams};
-use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::stdio::{dup2_stderr, dup2_stdout};
 
 use crate::output::note;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::machine::file_system::SHARED_MEMORY;
 
 /// The name of the file within the store's home.
 const FILE: &str = "printed.log";
@@ -28,7 +29,7 @@ const MAX_LINE_CHARACTERS: usize = 200;
 /// The text so far.
 struct Collected {
     file: File,
-    path: PathBuf,
+    name: Temporary,
     /// The function that returns the folder in which the text is saved.
     home: fn() -> PathBuf,
 }
@@ -39,19 +40,18 @@ static IS_DIVERTED: AtomicBool = AtomicBool::new(false);
 pub(crate) static CODE_AFTER_EXIT: AtomicU8 = AtomicU8::new(1);
 
 /// Starts to collect what is printed, to be saved in the folder `home`. If that fails, the streams stay as they are.
+///
+/// Every command begins with this, so it also removes what killed commands have left.
 pub fn divert(home: fn() -> PathBuf) {
+    let usual = std::env::temp_dir();
+    remove_leftovers(&usual);
+    remove_leftovers(Path::new(SHARED_MEMORY));
     let begin = || -> io::Result<()> {
-        let file = tempfile::Builder::new().prefix("consensus-bench-printed-").tempfile()?;
-        fcntl_setfl(&file, OFlags::APPEND)?;
+        let name = Temporary::with_prefix("consensus-bench-printed-", &usual)?;
+        let file = File::options().read(true).append(true).create_new(true).mode(0o600).open(name.path())?;
         io::stdout().flush()?;
         keep_streams()?;
-        let Collected { file, .. } = match COLLECTED.get() {
-            Some(collected) => collected,
-            None => {
-                let (file, path) = file.keep()?;
-                COLLECTED.get_or_init(|| Collected { file, path, home })
-            }
-        };
+        let Collected { file, .. } = COLLECTED.get_or_init(|| Collected { file, name, home });
         IS_DIVERTED.store(true, SeqCst);
         sudden_end::install();
         Ok(dup2_stdout(file).and_then(|()| dup2_stderr(file))?)
@@ -77,7 +77,9 @@ pub(crate) fn add(text: &str) {
 /// Ends the diversion, and returns whether there was one. Call this before the process is replaced by another program.
 pub fn restore() -> bool {
     io::stdout().flush().ok();
-    COLLECTED.get().map(|collected| std::fs::remove_file(&collected.path));
+    if let Some(collected) = COLLECTED.get() {
+        collected.name.remove();
+    }
     IS_DIVERTED.swap(false, SeqCst) && dup2_stdout(Stream::Output).and(dup2_stderr(Stream::Errors)).is_ok()
 }
 
@@ -184,7 +186,7 @@ mod sudden_end {
     }
 
     #[inline(never)]
-    fn show_end(Collected { file, path, .. }: &Collected) {
+    fn show_end(Collected { file, name, .. }: &Collected) {
         let mut end = [0; SHOWN_BYTES];
         let length = rustix::fs::fstat(file).map_or(0, |file| file.st_size.unsigned_abs());
         let read = file.read_at(&mut end, length.saturating_sub(SHOWN_BYTES as u64)).unwrap_or(0);
@@ -192,7 +194,7 @@ mod sudden_end {
             .filter(|byte| byte.is_ascii_control() && **byte != b'\n')
             .for_each(|byte| *byte = b' ');
         let head = b"error: the process has crashed; what the library printed is in ";
-        for part in [head, path.as_os_str().as_encoded_bytes(), b"\n", &end[..read]] {
+        for part in [head, name.path().as_os_str().as_encoded_bytes(), b"\n", &end[..read]] {
             Stream::Errors.write_all(part).ok();
         }
     }

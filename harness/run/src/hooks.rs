@@ -12,6 +12,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Hooks;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
+use consensus_bench_owned::{Proof, Temporary, remove};
 use consensus_bench_process::output::note;
 use protocol_live::{Ending, Supervised};
 use thiserror::Error;
@@ -119,7 +120,7 @@ fn run(
 ) -> Result<(), HookError> {
     let io = |source| HookError::Io { when, command: command.into(), source };
     let mut process = Command::new("sh");
-    let folder = tempfile::tempdir().map_err(io)?;
+    let folder = Temporary::folder().map_err(io)?;
     let has_ended = folder.path().join("ended");
     let limit = Duration::from_secs_f64(hooks.timeout_s);
     prepare(
@@ -128,7 +129,7 @@ fn run(
     let (echo, capture) = Echo::of(&mut process, show).map_err(io)?;
     let mut child = Supervised::start_captured(process, capture).map_err(io)?;
     let mut ending = child.wait(limit, &|| has_ended.exists() || is_interrupted()).map_err(io)?;
-    if std::fs::remove_file(&has_ended).is_ok() {
+    if has_ended.exists() && remove(&has_ended, Proof::Known).is_ok() {
         ending = child.wait(Duration::MAX, is_interrupted).map_err(io)?;
     }
     let command = command.to_string();

@@ -28,8 +28,8 @@ pub(super) enum BaselineCommand {
     /// Lists local and committed baselines, with the disk space of their programs
     #[command(after_help = "Example: cargo consensus-bench baseline list\n\n\
                             A local baseline keeps the program that measured it, so that `compare` can run it again. \
-                            Baselines of one build share a program. It is deleted 90 days after its last \
-                            use, or after CONSENSUS_BENCH_KEEP_PROGRAMS_FOR, as in 30d; the results are kept.")]
+                            Baselines of one build share a program. It stays until its last baseline is replaced or \
+                            removed. With CONSENSUS_BENCH_KEEP_PROGRAMS_FOR, as in 30d, it goes that long after its last use.")]
     List,
     /// Saves a finished run as a baseline
     #[command(after_help = "Example: cargo consensus-bench baseline save before latest")]

@@ -12,6 +12,7 @@ use consensus_bench_model::calibration::{
     self, Calibration, CalibrationDesign, CalibrationError, ProtocolCosts, SCHEMA_VERSION, costs_path,
     is_not_simulated, make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,
 };
+use consensus_bench_owned::Temporary;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say};
 use consensus_bench_run::run::RunError;
@@ -240,9 +241,9 @@ fn costs_to_keep(path: &Path, here: &str, is_own: bool) -> Result<Vec<ProtocolCo
 }
 
 /// Creates a temporary folder for logs, on the disk where runs keep their logs.
-pub(super) fn scratch_folder(store: &Store) -> std::io::Result<tempfile::TempDir> {
+pub(super) fn scratch_folder(store: &Store) -> std::io::Result<Temporary> {
     std::fs::create_dir_all(&store.home)?;
-    tempfile::tempdir_in(&store.home)
+    Temporary::folder_in(&store.home)
 }
 
 fn now_unix_s() -> u64 {

@@ -13,6 +13,7 @@ use consensus_bench_data::topology;
 use consensus_bench_exchange::receipt::{NumberVerdict, Receipt, ReceiptRow};
 use consensus_bench_load::interrupt;
 use consensus_bench_model::calibration::check_costs;
+use consensus_bench_owned::Temporary;
 use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_run::admission::{Admission, jobs_of};
@@ -49,7 +50,7 @@ pub(super) struct Reproduce {
 impl Reproduce {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let mut claimed = self.read_receipt()?;
-        let folder = tempfile::tempdir()
+        let folder = Temporary::folder()
             .map_err(|error| Failure::tool(format!("can't create a temporary folder: {error}")))?;
         let jobs = claimed.rows.iter().map(|row| self.rebuild_job(&claimed, row, suite, folder.path()));
         let mut jobs: Vec<Job> = jobs.collect::<Result<_, _>>()?;

@@ -27,11 +27,25 @@ pub mod exit {
 
 #[doc(hidden)]
 pub mod files {
+    use std::fs::File;
+    use std::path::Path;
+
     pub use consensus_bench_data::files::{
-        Document, FileError, SAMPLE, Writing, file_name, has_no_reader, hold, hold_until_the_end,
-        is_standard_output, is_written_into, remove_leftovers, write_atomically,
+        Document, FileError, SAMPLE, Writing, file_name, has_no_reader, is_standard_output, is_written_into,
+        write_atomically,
     };
+    pub use consensus_bench_owned::remove_leftovers;
     pub use consensus_bench_released::results::{parse_results, read_results, write_results};
+
+    /// Opens a folder. What is in use there needs no protection.
+    pub fn hold(folder: &Path) -> Option<File> {
+        File::open(folder).ok()
+    }
+
+    /// Removes a folder's leftovers.
+    pub fn hold_until_the_end(folder: &Path) {
+        remove_leftovers(folder);
+    }
 }
 
 #[doc(hidden)]

@@ -103,23 +103,6 @@ impl Store {
         })
     }
 
-    /// Removes a local baseline. Committed baselines must be removed with git.
-    pub fn remove(&self, name: &str) -> Result<(), StoreError> {
-        check_name(name)?;
-        let folder = self.local_baselines().join(name);
-        if folder.is_dir() {
-            let programs = self.kept_programs(name);
-            std::fs::remove_dir_all(&folder).map_err(|source| folder_error("remove", &folder, source))?;
-            // A program that cannot be removed now is removed when it expires.
-            self.remove_unused_programs(&programs).ok();
-            return Ok(());
-        }
-        match self.baseline_folder(name) {
-            Some(path) => Err(StoreError::Committed { name: name.into(), path }),
-            None => Err(self.unknown_baseline(name)),
-        }
-    }
-
     /// Returns the folder of a baseline, if it exists and has rows.
     pub fn baseline_folder(&self, name: &str) -> Option<PathBuf> {
         check_name(name).ok()?;
@@ -141,7 +124,7 @@ impl Store {
         }
     }
 
-    fn unknown_baseline(&self, name: &str) -> StoreError {
+    pub(super) fn unknown_baseline(&self, name: &str) -> StoreError {
         StoreError::UnknownBaseline { name: name.into(), known: self.known_baselines(name) }
     }
 
@@ -174,12 +157,12 @@ pub fn file_name(row: &Row) -> String {
 }
 
 /// Returns the row files of a baseline, sorted. Temporary files have other extensions.
-fn row_files(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
+pub(super) fn row_files(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let names = list_names(folder)?;
     Ok(names.iter().filter(|name| name.ends_with(".json")).map(|name| folder.join(name)).collect())
 }
 
-fn read_row(path: &Path) -> Result<Run, StoreError> {
+pub(super) fn read_row(path: &Path) -> Result<Run, StoreError> {
     let run = files::read_results(path)?;
     match run.rows.len() {
         1 => Ok(run),

@@ -6,12 +6,14 @@
 use std::borrow::Cow;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use thiserror::Error;
 
-use consensus_bench_data::files::{self, FileError, hold_until_the_end};
+use consensus_bench_data::files::{self, FileError};
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::row::{RowOfRun, Run};
+use consensus_bench_owned::remove_leftovers;
 use consensus_bench_process::caller::folder_of_caller;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
 
@@ -20,6 +22,7 @@ mod features;
 mod identical;
 mod made_by;
 mod programs;
+mod removing;
 mod run_folder;
 mod saving;
 mod strip;
@@ -145,7 +148,8 @@ pub enum StoreError {
 }
 
 impl Store {
-    /// Locates the store from the environment, the executable's path and the caller's working folder.
+    /// Locates the store from the environment, the executable's path and the caller's working folder. The first call
+    /// of a process removes what killed commands have left there.
     pub fn from_environment(fingerprint: &str) -> Store {
         let store = Store::from_inputs(
             |name| std::env::var_os(name),
@@ -153,7 +157,12 @@ impl Store {
             &folder_of_caller(),
             fingerprint,
         );
-        hold_until_the_end(&store.home);
+        static CLEANING: Once = Once::new();
+        CLEANING.call_once(|| {
+            for folder in [&store.home, &store.local_baselines(), &store.programs_folder()] {
+                remove_leftovers(folder);
+            }
+        });
         store
     }
 

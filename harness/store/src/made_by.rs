@@ -14,7 +14,7 @@ use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 use consensus_bench_process::output::report_error;
 
 /// The name of the note's file in a run's folder.
-const NOTE_FILE: &str = "made-by.json";
+pub(super) const NOTE_FILE: &str = "made-by.json";
 const NOTE_DOCUMENT: Document = Document { what: "note on a run's program", version: 1 };
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -16,21 +16,21 @@ use thiserror::Error;
 
 use super::baselines::file_name;
 use super::strip::{Symbols, stripped};
-use super::{BaselineEntry, BaselineLocation, SaveReport, Store, list_names};
-use consensus_bench_data::files::{self, Document, FileError, hold, remove_leftovers, write_atomically};
+use super::{BaselineEntry, BaselineLocation, SaveReport, Store};
+use consensus_bench_data::files::{self, Document, FileError, write_atomically};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::text::parse_age;
+use consensus_bench_owned::{Proof, Temporary, remove, remove_leftovers};
 use consensus_bench_process::child::{ChildError, own_program, query_protocols};
 
-/// The environment variable that sets how long a program is kept after its last use, such as `30d`. The default is 90
-/// days.
+/// The environment variable that limits how long a program is kept after its last use, such as `30d`. Without it, a program
+/// stays as long as a baseline refers to it.
 const KEEP_PROGRAMS_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_PROGRAMS_FOR";
-const DEFAULT_MAX_AGE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
 /// The folder of the programs, within the home folder.
 const PROGRAMS_FOLDER: &str = "programs";
 /// The name of the record in a baseline's folder. It lacks the extension that row files have.
-const RECORD_FILE: &str = "kept-programs";
+pub(super) const RECORD_FILE: &str = "kept-programs";
 const RECORD_DOCUMENT: Document = Document { what: "record of kept programs", version: 1 };
 
 /// A stored copy of a program.
@@ -46,11 +46,25 @@ pub(crate) struct KeptProgram {
     pub(crate) kept_unix_s: u64,
 }
 
+/// A copy of a program for a baseline that is being saved. A new file is temporary until a record refers to it.
+pub(super) struct ProgramCopy {
+    pub(super) program: KeptProgram,
+    new_file: Option<Temporary>,
+}
+
+impl ProgramCopy {
+    /// Keeps the file for good if `record` refers to it.
+    pub(super) fn keep_for(self, record: &ProgramRecord) -> std::io::Result<()> {
+        let is_needed = record.rows.values().any(|digest| *digest == self.program.digest);
+        self.new_file.filter(|_| is_needed).map_or(Ok(()), Temporary::keep)
+    }
+}
+
 /// The list of a baseline's programs.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ProgramRecord {
     schema_version: u32,
-    programs: Vec<KeptProgram>,
+    pub(super) programs: Vec<KeptProgram>,
     /// The digest of each row's program, by the name of the row's file.
     rows: BTreeMap<String, String>,
 }
@@ -130,7 +144,8 @@ impl Store {
         saved: &SaveReport,
         program: &Path,
     ) -> Result<(), ProgramError> {
-        let Some(kept) =
+        let _lock = self.lock_baselines().ok();
+        let Some(copy) =
             (!saved.saved.is_empty()).then(|| self.keep_copy(run, program)).transpose()?.flatten()
         else {
             return Ok(());
@@ -139,14 +154,15 @@ impl Store {
         let mut record = ProgramRecord::read(&folder)?;
         let names =
             saved.saved.iter().filter_map(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
-        let unused = record.assign(names.collect(), Some(&kept));
+        let unused = record.assign(names.collect(), Some(&copy.program));
         record.write(&folder)?;
+        copy.keep_for(&record).map_err(|source| ProgramError::Io { path: self.programs_folder(), source })?;
         self.remove_unused_programs(&unused)
     }
 
     /// Stores a copy of the program that measured a run, and removes the copies that have expired. Returns `None` if that
     /// fails for a run of built-in scenarios in virtual time, whose counts can be compared without a program.
-    pub(super) fn keep_copy(&self, run: &Run, program: &Path) -> Result<Option<KeptProgram>, ProgramError> {
+    pub(super) fn keep_copy(&self, run: &Run, program: &Path) -> Result<Option<ProgramCopy>, ProgramError> {
         match run.rows.iter().all(|row| row.plan.work.is_virtual() && !row.is_own_virtual_work()) {
             // A caller that can't answer requests must not be started again.
             true => Ok(own_program().and_then(|_| self.copy_program(run, program).ok())),
@@ -154,15 +170,15 @@ impl Store {
         }
     }
 
-    fn copy_program(&self, run: &Run, program: &Path) -> Result<KeptProgram, ProgramError> {
+    fn copy_program(&self, run: &Run, program: &Path) -> Result<ProgramCopy, ProgramError> {
         let age = age_limit(consensus_bench_process::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
-        let (digest, size_bytes) = self.add_program(program)?;
+        let copy = self.add_program(program, run.manifest.commit.clone())?;
         // Run the stored copy, so that a program that can't answer is noticed now.
-        query_protocols(&self.program_path(&digest))?;
-        self.expire_programs(age)?;
-        let commit = run.manifest.commit.clone();
-        let kept_unix_s = unix_s(SystemTime::now());
-        Ok(KeptProgram { digest, size_bytes, commit, kept_unix_s })
+        query_protocols(&self.program_path(&copy.program.digest))?;
+        if let Some(age) = age {
+            self.expire_programs(age, &copy.program)?;
+        }
+        Ok(copy)
     }
 
     /// Returns the program that measured a row of a local baseline. `row` is the name of the row's file.
@@ -181,65 +197,77 @@ impl Store {
         there.map(|kept| kept.size_bytes).sum()
     }
 
-    /// Returns the programs of a local baseline that is about to be removed.
-    pub(super) fn kept_programs(&self, baseline: &str) -> Vec<KeptProgram> {
-        // An unreadable record must not prevent the removal of its baseline.
-        ProgramRecord::read(&self.local_baselines().join(baseline)).unwrap_or_default().programs
+    /// Returns the digests of the programs to which local baselines refer.
+    fn programs_in_use(&self) -> Result<BTreeSet<String>, ProgramError> {
+        let listed = self.list_baselines().map_err(|error| ProgramError::Io {
+            path: self.local_baselines(),
+            source: std::io::Error::other(error),
+        })?;
+        let mut in_use = BTreeSet::new();
+        for baseline in listed.iter().filter(|baseline| baseline.place == BaselineLocation::Local) {
+            in_use.extend(ProgramRecord::read(&baseline.path)?.rows.into_values());
+        }
+        Ok(in_use)
     }
 
-    /// Removes the candidates that no baseline refers to.
+    /// Removes the candidates that no baseline refers to. An unreadable record might refer to any, so it stops the removal.
     pub(super) fn remove_unused_programs(&self, candidates: &[KeptProgram]) -> Result<(), ProgramError> {
         if candidates.is_empty() {
             return Ok(());
         }
-        let mut in_use = BTreeSet::new();
-        for baseline in self.list_baselines().unwrap_or_default() {
-            if baseline.place == BaselineLocation::Local {
-                // An unreadable record might refer to any candidate, so the error stops the removal.
-                in_use.extend(ProgramRecord::read(&baseline.path)?.rows.into_values());
-            }
-        }
-        let unused = candidates.iter().filter(|kept| !in_use.contains(&kept.digest));
-        unused.map(|kept| self.program_path(&kept.digest)).try_for_each(|path| remove(&path))
+        let in_use = self.programs_in_use()?;
+        let mut unused = candidates.iter().filter(|kept| !in_use.contains(&kept.digest));
+        unused.try_for_each(|kept| self.remove_program(&kept.digest))
     }
 
-    /// Removes the programs that have been unused for longer than `age`.
-    fn expire_programs(&self, age: Duration) -> Result<(), ProgramError> {
-        let folder = self.home.join(PROGRAMS_FOLDER);
-        for name in list_names(&folder).unwrap_or_default() {
-            let path = folder.join(name);
-            let unused_for =
-                |path: &Path| path.metadata()?.modified()?.elapsed().map_err(std::io::Error::other);
+    /// Removes the programs of baselines that have been unused for longer than `age`, except the one that is being saved.
+    fn expire_programs(&self, age: Duration, saved: &KeptProgram) -> Result<(), ProgramError> {
+        for digest in self.programs_in_use().unwrap_or_default() {
+            let used = self.program_path(&digest).metadata().and_then(|file| file.modified());
             // A time in the future means that the program was just used and the clock was then set back.
-            if unused_for(&path).is_ok_and(|unused| unused > age) {
-                remove(&path)?;
+            if digest != saved.digest
+                && used.is_ok_and(|used| used.elapsed().is_ok_and(|unused| unused > age))
+            {
+                self.remove_program(&digest)?;
             }
         }
         Ok(())
     }
 
-    /// Stores a program atomically, and returns its digest and size.
-    fn add_program(&self, program: &Path) -> Result<(String, u64), ProgramError> {
-        let folder = self.home.join(PROGRAMS_FOLDER);
+    /// Removes a program that a baseline's record lists.
+    fn remove_program(&self, digest: &str) -> Result<(), ProgramError> {
+        let path = self.program_path(digest);
+        remove(&path, Proof::Known).map_err(|source| ProgramError::Io { path, source })
+    }
+
+    /// Stores a program atomically.
+    fn add_program(&self, program: &Path, commit: Option<String>) -> Result<ProgramCopy, ProgramError> {
+        let folder = self.programs_folder();
         let io = |source| ProgramError::Io { path: folder.clone(), source };
         fs::create_dir_all(&folder).map_err(io)?;
+        // The copy of a killed command must not pass for one that stays.
         remove_leftovers(&folder);
-        let _held = hold(&folder);
-        let aside = tempfile::Builder::new().tempfile_in(&folder).map_err(io)?.into_temp_path();
-        let (digest, size) = copy_without(program, &aside, |_| None)?;
+        let aside = Temporary::name_in(&folder).map_err(io)?;
+        let (digest, size_bytes) = copy_without(program, aside.path(), |_| None)?;
         let path = self.program_path(&digest);
-        if !path.metadata().is_ok_and(|there| there.len() == size) {
-            File::open(&aside).and_then(|file| file.sync_all()).map_err(io)?;
-            aside.persist(&path).map_err(|error| io(error.error))?;
+        let new_file = if path.exists() { None } else { Some(Temporary::at(&path).map_err(io)?) };
+        if !path.metadata().is_ok_and(|there| there.len() == size_bytes) {
+            File::open(aside.path()).and_then(|file| file.sync_all()).map_err(io)?;
+            fs::rename(aside.path(), &path).map_err(io)?;
         }
         File::open(&path).and_then(|file| file.set_modified(SystemTime::now())).ok();
-        Ok((digest, size))
+        let program = KeptProgram { digest, size_bytes, commit, kept_unix_s: unix_s(SystemTime::now()) };
+        Ok(ProgramCopy { program, new_file })
+    }
+
+    pub(super) fn programs_folder(&self) -> PathBuf {
+        self.home.join(PROGRAMS_FOLDER)
     }
 
     fn program_path(&self, digest: &str) -> PathBuf {
         // The record may have been edited, so the digest must not be able to point outside the folder.
         let name = Path::new(digest).file_name().unwrap_or(OsStr::new("none"));
-        self.home.join(PROGRAMS_FOLDER).join(name).with_extension(std::env::consts::EXE_EXTENSION)
+        self.programs_folder().join(name).with_extension(std::env::consts::EXE_EXTENSION)
     }
 }
 
@@ -250,6 +278,11 @@ impl ProgramRecord {
             Err(FileError::Missing { .. }) => Ok(ProgramRecord::default()),
             read => read,
         }
+    }
+
+    /// Returns whether a file in the baseline's folder is one of its rows.
+    pub(super) fn lists(&self, file: &Path) -> bool {
+        file.file_name().and_then(OsStr::to_str).is_some_and(|name| self.rows.contains_key(name))
     }
 
     /// Sets the program of the rows with these file names, and returns the programs that no row refers to any more.
@@ -331,20 +364,11 @@ fn copy_without(
     Ok((files::digest(&content), content.len() as u64))
 }
 
-fn age_limit(variable: Option<String>) -> Result<Duration, ProgramError> {
-    let Some(text) = variable.filter(|text| !text.is_empty()) else { return Ok(DEFAULT_MAX_AGE) };
-    parse_age(&text).ok_or(ProgramError::BadAge { text })
+fn age_limit(variable: Option<String>) -> Result<Option<Duration>, ProgramError> {
+    let Some(text) = variable.filter(|text| !text.is_empty()) else { return Ok(None) };
+    parse_age(&text).map(Some).ok_or(ProgramError::BadAge { text })
 }
 
 fn unix_s(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs())
-}
-
-fn remove(path: &Path) -> Result<(), ProgramError> {
-    match fs::remove_file(path) {
-        Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
-            Err(ProgramError::Io { path: path.into(), source })
-        }
-        _ => Ok(()),
-    }
 }

@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use super::made_by::NOTE_FILE;
 use super::{RESULTS_FILE, StoreError, folder_error, list_names};
 use consensus_bench_data::escape::{as_typed, printable};
-use consensus_bench_data::files::{self, hold_until_the_end, remove_leftovers};
+use consensus_bench_data::files;
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::row::Run;
+use consensus_bench_owned::remove_leftovers;
 use consensus_bench_process::output::note;
 
 /// Length of `20261121T114500.123Z`.
@@ -33,15 +35,13 @@ pub struct RunFolder {
 }
 
 impl RunFolder {
-    /// Creates a folder named after the time and a label. Two runs never share a folder. This process holds the folder
-    /// until it exits. Temporary files that killed runs left in their folders are removed. The first call of a
-    /// process prints a note if the runs take much space.
+    /// Creates a folder named after the time and a label. Two runs never share a folder. The first call of a process
+    /// prints a note if the runs take much space. Temporary files that killed runs left in their folders are removed, because
+    /// the signposts to them may have gone with a restart of the machine.
     pub(super) fn create(home: &Path, label: &str) -> Result<RunFolder, StoreError> {
         // A clock before 1970 is wrong, but that need not fail the run.
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let folder = RunFolder::create_at(home, label, now)?;
-        hold_until_the_end(home);
-        hold_until_the_end(&folder.path);
         let ids = list_ids(home)?;
         ids.iter().for_each(|id| remove_leftovers(&home.join(id)));
         static SIZE_CHECK: Once = Once::new();
@@ -104,7 +104,8 @@ fn pruning_advice(home: &Path, ids: &[String]) -> Option<String> {
     let home = std::path::absolute(home).ok()?;
     Some(format!(
         "the stored runs take {:.1} GB; to delete those older than a week, but no baseline or history: \
-         find -H {} -maxdepth 1 -name '????????T??????.???Z-*' -mtime +6 -exec rm -r {{}} +",
+         find -H {} -maxdepth 1 -name '????????T??????.???Z-*' -mtime +6 -exec test -f {{}}/{NOTE_FILE} ';' \
+         -exec rm -r {{}} +",
         bytes as f64 / 1e9,
         as_typed(&home.to_string_lossy())
     ))
@@ -173,6 +174,7 @@ fn civil_date(days: u64) -> (u64, u64, u64) {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_owned::Temporary;
     use proptest::prelude::*;
 
     use super::*;
@@ -212,13 +214,12 @@ mod tests {
     #[test]
     fn new_run_removes_leftovers_of_killed_runs_only() {
         let home = tempfile::tempdir().unwrap();
-        // No process holds the folder of a killed run.
         let killed = RunFolder::create_at(home.path(), "killed", Duration::ZERO).unwrap();
-        let living = RunFolder::create(home.path(), "living").unwrap();
-        let logs = [&killed, &living].map(|run| tempfile::tempdir_in(&run.path).unwrap().keep());
+        let [left, in_use] = [(); 2].map(|()| Temporary::folder_in(&killed.path).unwrap());
+        let left = left.abandon();
         std::fs::write(killed.results_path(), "{}").unwrap();
         RunFolder::create(home.path(), "next").unwrap();
-        assert_eq!(logs.map(|folder| folder.exists()), [false, true]);
+        assert!(!left.exists() && in_use.path().exists());
         assert!(killed.results_path().exists());
     }
 
@@ -232,6 +233,7 @@ mod tests {
             let run = RunFolder::create_at(home, "old", Duration::from_secs(second)).unwrap();
             // The file is sparse, and so takes no space.
             std::fs::File::create(run.results_path()).unwrap().set_len(LARGE_STORE_BYTES / 10).unwrap();
+            crate::note_program(&run.path);
             make_old(&run.path);
         }
         let baselines = home.join("baselines");
@@ -240,12 +242,14 @@ mod tests {
         let new = RunFolder::create(home, "new").unwrap();
         let ids = list_ids(home).unwrap();
         assert_eq!(ids.len(), 16);
-        assert_eq!(pruning_advice(home, &ids[..10]), None);
+        assert_eq!(pruning_advice(home, &ids[..9]), None);
 
         let advice = pruning_advice(home, &ids).unwrap();
+        let users = RunFolder::create_at(home, "notes", Duration::ZERO).unwrap();
+        make_old(&users.path);
         let (_, command) = advice.split_once(": ").unwrap();
         assert!(std::process::Command::new("sh").args(["-c", command]).status().unwrap().success());
-        assert_eq!(list_ids(home).unwrap(), [new.id]);
+        assert_eq!(list_ids(home).unwrap(), [users.id, new.id]);
         assert!(baselines.exists());
     }
 

@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use super::baselines::{file_name, write_row};
-use super::programs::{KeptProgram, ProgramRecord};
+use super::programs::{ProgramCopy, ProgramRecord};
 use super::{ProgramError, Store, StoreError, check_name, folder_error};
-use consensus_bench_data::files::{hold, remove_leftovers};
 use consensus_bench_data::results::reason_not_to_compare;
 use consensus_bench_data::row::{Row, Run};
+use consensus_bench_owned::Temporary;
 
-/// The file that a process locks while it replaces a baseline.
+/// The file that a process locks while it changes baselines or their programs.
 const LOCK_FILE: &str = ".lock";
 
 /// The outcome of saving a run as a baseline.
@@ -51,7 +51,9 @@ impl Store {
     ///
     /// Rows with the same name are replaced, and the baseline's other rows are kept.
     pub fn save_baseline(&self, name: &str, run: &Run) -> Result<SaveReport, StoreError> {
-        self.replace_rows(name, &[(run, None)])
+        check_name(name)?;
+        let _lock = self.lock_baselines()?;
+        self.replace_rows(name, vec![(run, None)])
     }
 
     /// Saves runs like [`Store::save_baseline`], each with the program that measured it, if that is known.
@@ -61,6 +63,7 @@ impl Store {
         runs: &[(&Run, Option<PathBuf>)],
     ) -> Result<SaveReport, SaveError> {
         check_name(name)?;
+        let _lock = self.lock_baselines()?;
         let mut kept = Vec::new();
         for (run, program) in runs {
             kept.push((
@@ -68,25 +71,28 @@ impl Store {
                 program.as_ref().map(|program| self.keep_copy(run, program)).transpose()?.flatten(),
             ));
         }
-        Ok(self.replace_rows(name, &kept)?)
+        Ok(self.replace_rows(name, kept)?)
+    }
+
+    /// Waits until no other process changes baselines. That one might remove a program to which this one is about to refer.
+    pub(super) fn lock_baselines(&self) -> Result<File, StoreError> {
+        let all = self.local_baselines();
+        fs::create_dir_all(&all).map_err(|source| folder_error("make", &all, source))?;
+        let lock = File::options().create(true).append(true).open(all.join(LOCK_FILE));
+        let lock = lock.map_err(|source| folder_error("write", &all, source))?;
+        // A file system without locks is no reason to fail.
+        lock.lock().ok();
+        Ok(lock)
     }
 
     fn replace_rows(
         &self,
         name: &str,
-        runs: &[(&Run, Option<KeptProgram>)],
+        runs: Vec<(&Run, Option<ProgramCopy>)>,
     ) -> Result<SaveReport, StoreError> {
-        check_name(name)?;
-        let all = self.local_baselines();
         let folder = self.local_baselines().join(name);
         let failed = |source| folder_error("write", &folder, source);
-        fs::create_dir_all(&all).map_err(|source| folder_error("make", &all, source))?;
-        remove_leftovers(&all);
-        let _held = hold(&all);
-        let lock = File::create(all.join(LOCK_FILE)).map_err(failed)?;
-        // A file system without locks is no reason to fail.
-        lock.lock().ok();
-        let aside = tempfile::tempdir_in(&all).map_err(failed)?;
+        let aside = Temporary::folder_in(self.local_baselines()).map_err(failed)?;
         let new = aside.path().join("new");
         copy_folder(&folder, &new).map_err(failed)?;
         // The rows of a damaged record have lost their programs already.
@@ -94,7 +100,7 @@ impl Store {
         let mut record = ProgramRecord::read(&new).unwrap_or_default();
         let mut known = BTreeSet::new();
         let mut unused = Vec::new();
-        for (run, program) in runs {
+        for (run, copy) in &runs {
             let mut names = Vec::new();
             for row in &run.rows {
                 let name = file_name(row);
@@ -112,13 +118,16 @@ impl Store {
                     }
                 }
             }
-            unused.extend(record.assign(names, program.as_ref()));
+            unused.extend(record.assign(names, copy.as_ref().map(|copy| &copy.program)));
         }
         if !report.saved.is_empty() {
             record.write(&new)?;
+            for copy in runs.into_iter().filter_map(|(_, copy)| copy) {
+                copy.keep_for(&record).map_err(failed)?;
+            }
             exchange(&new, &folder).map_err(failed)?;
         }
-        // A program that cannot be removed now is removed when it expires.
+        // The baseline is saved, and a program that stays only takes space.
         self.remove_unused_programs(&unused).ok();
         Ok(report)
     }
@@ -131,7 +140,9 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
         let entry = entry?;
         let path = entry.path();
         let copy = to.join(entry.file_name());
-        if path.is_dir() {
+        if path.is_symlink() {
+            std::os::unix::fs::symlink(path.read_link()?, &copy)?
+        } else if path.is_dir() {
             copy_folder(&path, &copy)?
         } else {
             fs::copy(&path, &copy).and_then(|_| File::open(&copy)?.sync_all())?

@@ -4,6 +4,7 @@
 //! Each check runs in a process of its own, which captures what the library prints.
 
 use std::io::Write;
+use std::io::{Read, Seek};
 use std::num::NonZero;
 use std::process::{Command, ExitCode};
 use std::sync::Mutex;
@@ -150,13 +151,14 @@ fn run_all<'a>(wanted: &[(usize, &'a str)], arguments: &Arguments) -> Vec<(&'a s
 /// Returns the verdict of a check, and what the library printed.
 fn run_in_child(index: usize) -> (Verdict, String) {
     let run = || -> std::io::Result<_> {
-        let file = tempfile::NamedTempFile::new()?;
+        let mut file = tempfile::tempfile()?;
         let mut child = Command::new(std::env::current_exe()?);
-        child
-            .env(CHECK_VARIABLE, index.to_string())
-            .stdout(file.as_file().try_clone()?)
-            .stderr(file.as_file().try_clone()?);
-        Ok((child.status()?, std::fs::read(file.path())?))
+        child.env(CHECK_VARIABLE, index.to_string()).stdout(file.try_clone()?).stderr(file.try_clone()?);
+        let status = child.status()?;
+        let mut output = Vec::new();
+        file.rewind()?;
+        file.read_to_end(&mut output)?;
+        Ok((status, output))
     };
     let (status, output) = match run() {
         Ok((status, output)) => (status, String::from_utf8_lossy(&output).into_owned()),

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_owned::Temporary;
 use protocol_core::{
     Answers, Cluster, Command, CommandId, Committed, DiskFault, Fault, Protocol, ReplicaId, Reply, Request,
     SubmitError, submit_and_wait,
@@ -94,7 +95,7 @@ pub fn examine(protocol: &dyn Protocol, commands: u64) -> Result<Examined, Strin
 #[doc(hidden)]
 pub fn examine_timed(protocol: &dyn Protocol, commands: u64) -> Result<(Examined, Waited), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let folder = tempfile::tempdir().map_err(|error| error.to_string())?;
+    let folder = Temporary::folder().map_err(|error| error.to_string())?;
     runtime.map_err(|error| error.to_string())?.block_on(async {
         // A process can have only one tracer.
         let cluster = launch(protocol, folder.path(), (&COUNT_FLUSHES, 0.0))

@@ -3,21 +3,19 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_owned::{Temporary, remove_leftovers};
 use protocol_core::StorageSpec;
 use protocol_data_plane::allowance::in_mb;
-use tempfile::TempDir;
 
 /// The in-memory file system of Linux. Other systems use the folder for temporary files instead.
 const SHM_FOLDER: &str = "/dev/shm";
 /// A file system with fewer free bytes counts as full, because data is written in blocks.
 const MIN_FREE_BYTES: u64 = 64 << 10;
-/// The prefix of folder names. It is followed by the id of the process that created the folder.
-const PREFIX: &str = "consensus-bench-";
 
 /// The folder of a cluster. Dropping it removes it.
 pub(crate) enum DataFolder {
     /// A temporary folder that was created for the cluster.
-    Temporary(TempDir),
+    Temporary(Temporary),
     /// The folder of the run's logs, which the run removes.
     RunLogs(PathBuf),
 }
@@ -28,9 +26,7 @@ impl DataFolder {
             StorageSpec::Wal { folder } => Ok(DataFolder::RunLogs(folder.clone())),
             StorageSpec::Memory => {
                 let parent = Some(PathBuf::from(SHM_FOLDER)).filter(|folder| folder.is_dir());
-                let parent = parent.unwrap_or_else(std::env::temp_dir);
-                remove_abandoned(&parent);
-                Ok(DataFolder::Temporary(create_temp_folder(&parent)?))
+                DataFolder::temporary_in(&parent.unwrap_or_else(std::env::temp_dir))
             }
         }
     }
@@ -40,9 +36,14 @@ impl DataFolder {
         if !durable {
             return Self::create(&StorageSpec::Memory);
         }
-        let parent = std::env::temp_dir();
-        remove_abandoned(&parent);
-        Ok(DataFolder::Temporary(create_temp_folder(&parent)?))
+        DataFolder::temporary_in(&std::env::temp_dir())
+    }
+
+    /// Creates a temporary folder, and first removes those of killed runs, because a host may see no other command.
+    fn temporary_in(parent: &Path) -> io::Result<Self> {
+        remove_leftovers(&std::env::temp_dir());
+        remove_leftovers(parent);
+        Temporary::folder_in(parent).map(DataFolder::Temporary)
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -79,26 +80,6 @@ pub(crate) fn check_free_space(folder: &Path, bytes: u64) -> io::Result<()> {
     )))
 }
 
-fn create_temp_folder(parent: &Path) -> io::Result<TempDir> {
-    tempfile::Builder::new().prefix(&format!("{PREFIX}{}-", std::process::id())).tempdir_in(parent)
-}
-
-/// Removes the folders left behind by benchmarks that were killed.
-fn remove_abandoned(parent: &Path) {
-    for entry in parent.read_dir().into_iter().flatten().flatten() {
-        let name = entry.file_name();
-        let process =
-            name.to_str().and_then(|name| name.strip_prefix(PREFIX)?.split('-').next()?.parse().ok());
-        if process.is_some_and(|process: u32| Path::new("/proc/self").exists() && !is_alive(process)) {
-            std::fs::remove_dir_all(entry.path()).ok();
-        }
-    }
-}
-
-fn is_alive(process: u32) -> bool {
-    Path::new("/proc").join(process.to_string()).exists()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -116,17 +97,15 @@ mod tests {
     }
 
     #[test]
-    fn only_folders_of_dead_processes_are_abandoned() {
+    fn a_new_folder_replaces_those_of_killed_runs_and_none_of_the_user() {
         let parent = tempfile::tempdir().unwrap();
-        // No process has this id, because the limit on Linux is 4,194,304.
-        let names = ["consensus-bench-4194999-x", "consensus-bench-mine", "other-4194999-x"];
-        let own = format!("{PREFIX}{}-x", std::process::id());
-        for name in names.into_iter().chain([own.as_str()]) {
-            std::fs::create_dir(parent.path().join(name)).unwrap();
-        }
-        remove_abandoned(parent.path());
-        let left = |name: &str| parent.path().join(name).exists();
-        assert_eq!(names.map(left), [!cfg!(target_os = "linux"), true, true]);
-        assert!(left(&own));
+        let users = parent.path().join("consensus-bench-20270104-results");
+        std::fs::create_dir(&users).unwrap();
+        let living = DataFolder::temporary_in(parent.path()).unwrap();
+        Temporary::folder_in(parent.path()).unwrap().abandon();
+        drop(DataFolder::temporary_in(parent.path()).unwrap());
+        assert!(users.is_dir() && living.path().is_dir());
+        drop(living);
+        assert_eq!(parent.path().read_dir().unwrap().count(), 1);
     }
 }

@@ -1,18 +1,17 @@
 //! Writes output to a path: atomically for regular files, and directly for pipes and devices.
 
-use std::fs::{File, OpenOptions, Permissions};
+use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Result as IoResult, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use consensus_bench_owned::Temporary;
 use protocol_core::notices::Stream;
 use rustix::fs::{OFlags, fcntl_getfl};
-use tempfile::NamedTempFile;
 
 use super::FileError;
-use super::leftovers::hold;
 
 static IS_STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
 
@@ -81,11 +80,11 @@ pub struct Writing {
 }
 
 enum Destination {
-    /// A temporary file that is renamed at the end. Its folder is held until then.
+    /// A temporary file that is renamed at the end.
     Temporary {
-        file: NamedTempFile,
+        file: File,
+        aside: Temporary,
         name: PathBuf,
-        _held: Option<File>,
     },
     /// An existing special file that is written directly.
     Special(File),
@@ -147,27 +146,24 @@ impl Destination {
         }
         let name = link_chain(path).last().filter(|name| !name.is_symlink());
         let name = name.ok_or_else(|| std::io::Error::other("its symbolic links form a loop"))?;
-        let folder = parent_folder(&name);
-        let held = hold(folder);
-        let mut builder = tempfile::Builder::new();
-        // Temporary files are private, but results get the permissions of any new file, which the umask restricts.
-        builder.permissions(Permissions::from_mode(0o666));
-        let file = builder.tempfile_in(folder)?;
+        let aside = Temporary::name_in(parent_folder(&name))?;
+        let file = File::create_new(aside.path())?;
         if let Some(replaced) = name.metadata().ok().filter(|there| there.is_file()) {
             if replaced.permissions().readonly() {
                 return Err(std::io::Error::other("it is read-only; make it writable, or name another file"));
             }
             fchown(&file, Some(replaced.uid()), Some(replaced.gid())).ok();
-            file.as_file().set_permissions(replaced.permissions()).ok();
+            file.set_permissions(replaced.permissions()).ok();
         }
-        Ok(Destination::Temporary { file, name, _held: held })
+        Ok(Destination::Temporary { file, aside, name })
     }
 
     fn finish(self) -> IoResult<()> {
         match self {
-            Destination::Temporary { file, name, _held } => {
-                file.as_file().sync_all()?;
-                file.persist(&name).map_err(|failure| failure.error)?;
+            Destination::Temporary { file, aside, name } => {
+                file.sync_all()?;
+                std::fs::rename(aside.path(), &name)?;
+                drop(aside);
                 sync_folder(parent_folder(&name))
             }
             Destination::Special(mut file) => file.flush(),
@@ -193,6 +189,10 @@ fn sync_folder(folder: &Path) -> IoResult<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use tempfile::NamedTempFile;
+
     use super::*;
 
     #[test]

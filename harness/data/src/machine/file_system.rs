@@ -4,7 +4,10 @@
 use std::io;
 use std::path::Path;
 
-use tempfile::TempDir;
+use consensus_bench_owned::Temporary;
+
+/// The folder of Linux for shared memory.
+pub const SHARED_MEMORY: &str = "/dev/shm";
 
 /// Returns the name of the in-memory file system that holds `folder`, or `None` if the folder is on a disk or the
 /// system does not report it.
@@ -31,22 +34,22 @@ pub fn free_bytes(folder: &Path) -> Option<u64> {
 }
 
 /// Returns a temporary folder whose flushes cost nothing, or `None` where no such file system has room for logs.
-pub fn folder_in_memory() -> Option<TempDir> {
+pub fn folder_in_memory() -> Option<Temporary> {
     const MIN_FREE_BYTES: u64 = 512 << 20;
-    let shared = Path::new("/dev/shm");
+    let shared = Path::new(SHARED_MEMORY);
     (in_memory(shared).is_some() && free_bytes(shared)? >= MIN_FREE_BYTES)
-        .then(|| tempfile::tempdir_in(shared).ok())?
+        .then(|| Temporary::folder_in(shared).ok())?
 }
 
 /// Creates a temporary folder for logs. If the default temporary folder is in memory, it is created next to this
 /// program.
-pub fn log_folder() -> io::Result<TempDir> {
-    let usual = tempfile::tempdir()?;
+pub fn log_folder() -> io::Result<Temporary> {
+    let usual = Temporary::folder()?;
     if in_memory(usual.path()).is_none() {
         return Ok(usual);
     }
     let program = std::env::current_exe()?;
-    let beside = program.parent().and_then(|folder| tempfile::tempdir_in(folder).ok());
+    let beside = program.parent().and_then(|folder| Temporary::folder_in(folder).ok());
     Ok(beside.unwrap_or(usual))
 }
 

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use consensus_bench_data::files::{digest, write_atomically};
 use consensus_bench_data::machine;
+use consensus_bench_owned::{Proof, create_lasting_folder, has_record, remove};
 use consensus_bench_process::child::{QUICK, needed_to_start, output_of};
 
 /// The folder within the store's home.
@@ -25,7 +26,7 @@ impl KeptCounts {
             identity_of(program).map(|files| format!("{files} {tool} {}", machine::describe().cpu_model));
         let folder = identity.map(|identity| home.join(FOLDER).join(digest(identity.as_bytes())));
         if let Some(folder) = &folder {
-            fs::create_dir_all(folder)
+            create_lasting_folder(folder)
                 .and_then(|()| File::open(folder)?.set_modified(SystemTime::now()))
                 .ok();
             remove_oldest(&home.join(FOLDER));
@@ -59,8 +60,9 @@ fn remove_oldest(folder: &Path) {
     let with_time = |entry: fs::DirEntry| Some((entry.metadata().ok()?.modified().ok()?, entry.path()));
     let mut programs: Vec<_> =
         fs::read_dir(folder).into_iter().flatten().flatten().filter_map(with_time).collect();
+    programs.retain(|(_, path)| has_record(path));
     programs.sort();
-    programs.iter().rev().skip(MAX_PROGRAMS).for_each(|(_, path)| drop(fs::remove_dir_all(path)));
+    programs.iter().rev().skip(MAX_PROGRAMS).for_each(|(_, path)| drop(remove(path, Proof::Record)));
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -83,8 +85,12 @@ mod tests {
             kept("one", "3.22").get("idle"),
         ];
         assert_eq!(others, [None, None, None]);
+        let users = home.path().join(FOLDER).join(digest(b"mine"));
+        fs::create_dir(&users).unwrap();
         (0..2 * MAX_PROGRAMS).for_each(|number| drop(kept(&number.to_string(), "3.19")));
-        assert_eq!(fs::read_dir(home.path().join(FOLDER)).unwrap().count(), MAX_PROGRAMS);
+        let left = fs::read_dir(home.path().join(FOLDER)).unwrap().map(|entry| entry.unwrap().path());
+        assert_eq!(left.filter(|path| path.is_dir() && *path != users).count(), MAX_PROGRAMS);
+        assert!(users.is_dir());
     }
 
     #[test]

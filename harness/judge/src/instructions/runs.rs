@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use consensus_bench_callgrind::{Executed, NO_SYMBOLS, can_disable_aslr, command};
 use consensus_bench_load::machine::allowed_cores;
+use consensus_bench_owned::Temporary;
 use consensus_bench_paired::counted_side::{END_OF_WORKLOAD, SURVEY_TIMEOUT};
 use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, SideSetup, on_all_cores};
@@ -134,7 +135,7 @@ impl Runs {
         let Run { side, setup, seed, .. } = runs[0];
         let program = &setup.program;
         let failed = |reason: String| ChildError::Failed { program: program.clone(), reason };
-        let folder = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
+        let folder = Temporary::folder().map_err(|error| failed(error.to_string()))?;
         let file = folder.path().join("counts");
         let workloads: Vec<Workload> = runs.iter().map(|run| run.workload.clone()).collect();
         let asked = Box::new(WorkloadsRequest::new(setup, &workloads));

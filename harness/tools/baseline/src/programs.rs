@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_owned::{Proof, Temporary, remove};
 use consensus_bench_paired::ComparisonError;
 use consensus_bench_store::{ProgramError, Store, are_stripped_identical, write_with_symbols};
-use tempfile::TempDir;
 
 /// The prepared programs. Their folder is removed on drop.
 pub(super) struct PreparedPrograms<'a> {
     store: &'a Store,
-    folder: Option<TempDir>,
+    folder: Option<Temporary>,
     ready: BTreeMap<PathBuf, PathBuf>,
     same: BTreeMap<[PathBuf; 2], bool>,
 }
@@ -30,7 +30,7 @@ impl<'a> PreparedPrograms<'a> {
         }
         let path = self.next_path()?;
         // A partial copy would leave no room for the report.
-        write_with_symbols(program, &path).inspect_err(|_| _ = std::fs::remove_file(&path))?;
+        write_with_symbols(program, &path).inspect_err(|_| _ = remove(&path, Proof::Known))?;
         self.ready.insert(program.into(), path.clone());
         Ok(path)
     }
@@ -44,7 +44,7 @@ impl<'a> PreparedPrograms<'a> {
         let home = &self.store.home;
         let make = || {
             std::fs::create_dir_all(home)?;
-            tempfile::Builder::new().prefix(".side-by-side-").tempdir_in(home)
+            Temporary::folder_in(home)
         };
         let folder = self.folder.take().map_or_else(make, Ok);
         let folder = self.folder.insert(

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use consensus_bench_load::interrupt;
+use consensus_bench_owned::Temporary;
 use consensus_bench_process::child::{ChildError, ask, own_program};
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::run::StopReason;
@@ -60,7 +61,7 @@ impl Case {
         let Some(program) = own_program().filter(|_| !is_program(&*on.protocol)) else {
             return Ok(here.difference(&self.trace(on)?));
         };
-        let folder = tempfile::tempdir().map_err(repeat_error)?;
+        let folder = Temporary::folder().map_err(repeat_error)?;
         let traces = std::thread::scope(|scope| {
             let files = (0..REPEAT_PROCESSES).map(|number| folder.path().join(number.to_string()));
             let program = &program;

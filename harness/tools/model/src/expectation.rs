@@ -12,6 +12,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{DiskTrouble, FaultTarget};
 use consensus_bench_data::summary::OUTAGE;
 use consensus_bench_load::progress::Progress;
+use consensus_bench_owned::Temporary;
 use protocol_core::{Protocol, Settings, Timing};
 use protocol_live::{DiskStall, Server, Usual};
 use serde::{Deserialize, Serialize};
@@ -138,7 +139,7 @@ fn simulate_disk_stall(one: &Registration) -> Option<DiskStall> {
         load.repeats = 1;
         *faults = vec![stall];
     }
-    let folder = tempfile::tempdir().ok()?;
+    let folder = Temporary::folder().ok()?;
     let row = job_of(one, &plan, Limits::default()).run(folder.path(), &Progress::default());
     let fault = row.faults.first()?;
     let metric = |key: &Key| fault.metric(key).map(|metric| metric.value);

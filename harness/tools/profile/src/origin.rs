@@ -15,7 +15,7 @@ use super::Frame;
 const STANDARD_CRATES: [&str; 3] = ["alloc", "core", "std"];
 
 /// The packages whose folder has a different name, by the end of the folder's path.
-const PACKAGES_BY_FOLDER: [(&str, &str); 32] = [
+const PACKAGES_BY_FOLDER: [(&str, &str); 33] = [
     ("/harness", "consensus-bench"),
     ("/harness/callgrind", "consensus-bench-callgrind"),
     ("/harness/command", "consensus-bench-command"),
@@ -24,6 +24,7 @@ const PACKAGES_BY_FOLDER: [(&str, &str); 32] = [
     ("/harness/judge", "consensus-bench-judge"),
     ("/harness/load", "consensus-bench-load"),
     ("/harness/mcp", "consensus-bench-mcp"),
+    ("/harness/owned", "consensus-bench-owned"),
     ("/harness/paired", "consensus-bench-paired"),
     ("/harness/process", "consensus-bench-process"),
     ("/harness/released", "consensus-bench-released"),

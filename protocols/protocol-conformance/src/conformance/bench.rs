@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use consensus_bench_owned::Temporary;
 use protocol_core::{
     Answers, AppliedLog, Cluster, Command, CommandId, Committed, Fault, IdSet, LaunchSpec, Observation,
     Protocol, ReplicaId, Reply, Request, StorageSpec, SubmitError,
 };
-use tempfile::TempDir;
 
 use super::deduplicates;
 use super::failure::{Clock, brief, record_wait};
@@ -54,7 +54,7 @@ pub struct Bench {
     spec: LaunchSpec,
     /// The number of resubmissions before the latest relaunch.
     earlier_resubmissions: u64,
-    _folder: Option<TempDir>,
+    _folder: Option<Temporary>,
 }
 
 impl Bench {
@@ -73,7 +73,7 @@ impl Bench {
 
     /// Launches a cluster with its logs in a temporary folder, which is removed with the bench.
     pub async fn launch_on_disk(protocol: &dyn Protocol, spec: LaunchSpec) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = Temporary::folder().unwrap();
         let storage = StorageSpec::Wal { folder: folder.path().into() };
         let bench = Bench::launch(protocol, LaunchSpec { storage, ..spec }).await;
         Bench { _folder: Some(folder), ..bench }

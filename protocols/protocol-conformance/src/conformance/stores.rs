@@ -7,6 +7,7 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::mpsc::channel;
 
+use consensus_bench_owned::Temporary;
 use protocol_core::{Command, CommandId, FaultyDisk, Recovered, Store, Wal};
 
 use page_cache::FolderSnapshot;
@@ -28,7 +29,7 @@ fn flush(log: &Wal) {
 
 /// Returns the ids that a log would recover if its process were killed now, by copying its folder while it is open.
 fn ids_after_crash(store: &dyn Store, folder: &Path) -> Vec<u64> {
-    let copy = tempfile::tempdir().unwrap();
+    let copy = Temporary::folder().unwrap();
     copy_all(folder, copy.path());
     stored_ids(store, copy.path())
 }
@@ -63,7 +64,7 @@ fn stored_ids(store: &dyn Store, folder: &Path) -> Vec<u64> {
 ///
 /// The check includes [`flushes_reach_the_disk`], and reports on standard error if it has to skip that part.
 pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Temporary::folder().unwrap();
     let ids = |range: std::ops::Range<u64>| range.collect::<Vec<u64>>();
     let (log, held_first) = open(store, folder.path());
     assert_eq!(held_first, ids(0..0), "a new log must be empty");
@@ -109,7 +110,7 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
 /// A record of random bytes cannot be compressed. Whatever the store's format, at least as many bytes of its files must
 /// therefore be new and written back. The check cannot see whether the device's own cache and the folder were flushed.
 pub fn flushes_reach_the_disk(store: &dyn Store) -> Result<(), String> {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Temporary::folder().unwrap();
     page_cache::check_dirty_pages_visible(folder.path())?;
     let (log, _) = open(store, folder.path());
     // Repeat, because the system may happen to write the data back by itself.

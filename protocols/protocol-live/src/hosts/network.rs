@@ -1,6 +1,5 @@
 //! Measures the network and the disks of a cluster's hosts before any node runs on them.
 
-use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
@@ -102,14 +101,11 @@ pub(super) fn probe(address: SocketAddr) -> io::Result<LinkMeasurement> {
 
 /// Measures the median latency of a small write and flush in a folder, in nanoseconds.
 pub(super) fn measure_flush(folder: &Path) -> io::Result<u64> {
-    let path = folder.join("flush");
-    let mut file = File::create(&path)?;
-    let median = median_ns(|| {
+    let mut file = tempfile::tempfile_in(folder)?;
+    median_ns(|| {
         file.write_all(&[0; 256])?;
         file.sync_data()
-    });
-    std::fs::remove_file(path)?;
-    median
+    })
 }
 
 fn median_ns(mut round: impl FnMut() -> io::Result<()>) -> io::Result<u64> {

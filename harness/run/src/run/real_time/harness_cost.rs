@@ -11,6 +11,7 @@ use consensus_bench_data::results::Metric;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::reference::{REFERENCE, Reference, WORK};
+use consensus_bench_owned::Temporary;
 
 use super::super::RunError;
 use crate::job::Job;
@@ -46,7 +47,7 @@ pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), Run
         variant: Vec::new(),
         may_spin: false,
     };
-    let scratch = tempfile::tempdir_in(folder).map_err(|source| RunError::Io {
+    let scratch = Temporary::folder_in(folder).map_err(|source| RunError::Io {
         what: "folder for logs in",
         path: folder.into(),
         source,

@@ -13,8 +13,8 @@ use consensus_bench_data::results::{FsyncCalibration, Metric, Safety};
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::interrupt;
+use consensus_bench_owned::Temporary;
 use protocol_core::{AppliedLog, Cluster, Fault, FaultError, LaunchError, Observation, ReplicaId, Span};
-use tempfile::TempDir;
 use tokio::runtime::Handle;
 
 use super::super::{Limits, RunError};
@@ -38,14 +38,14 @@ pub struct Stage {
     /// The commands that the harness's own loads send.
     maker: CommandMaker,
     fsync: Option<FsyncCalibration>,
-    _logs: TempDir,
+    _logs: Temporary,
 }
 
 impl Stage {
     /// Launches the job's protocol for a scenario, which may differ from the job's own in size.
     /// Logs are kept in a new folder below `folder`.
     pub(crate) fn start(job: &Job, plan: &Plan, folder: &Path) -> Result<Stage, RunError> {
-        let logs = tempfile::tempdir_in(folder).map_err(io("folder for logs in", folder))?;
+        let logs = Temporary::folder_in(folder).map_err(io("folder for logs in", folder))?;
         let fsync = match plan.storage {
             StorageConfig::Memory => None,
             StorageConfig::Wal => Some(calibrate_fsync(logs.path()).map_err(io("fsync in", logs.path()))?),

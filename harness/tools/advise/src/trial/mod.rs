@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_owned::Temporary;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::RunError;
 use protocol_core::{LaunchError, Order, SimulationSpec, Timing};
@@ -239,7 +240,7 @@ impl Trial {
         if self.is_virtual() {
             return Ok(virtual_block::measure(self, &job, seed)?);
         }
-        let folder = tempfile::tempdir().map_err(TrialError::Folder)?;
+        let folder = Temporary::folder().map_err(TrialError::Folder)?;
         let scenario = Plan { seed, ..job.plan.clone() };
         let job = job.with_plan(scenario);
         let found = match self.load {

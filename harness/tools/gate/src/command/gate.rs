@@ -19,6 +19,7 @@ use consensus_bench_data::scenario::{self, ScenarioError, StorageConfig, Transpo
 use consensus_bench_judge::benchmark::{COMMIT, split_row};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{StepLine, Steps};
+use consensus_bench_owned::{Proof, remove};
 use consensus_bench_process::output::{note, report_error, say, with_own_command};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_store::{Store, git_commit};
@@ -156,7 +157,7 @@ pub(super) fn prepare_outputs<F>(outputs: &[OutputFile<F>]) -> Result<(), Failur
             std::fs::create_dir_all(folder).map_err(|error| refused(folder, error))?;
         }
         if path.symlink_metadata().is_ok_and(|found| found.is_file()) {
-            std::fs::remove_file(path).map_err(|error| refused(path, error))?;
+            remove(path, Proof::Named).map_err(|error| refused(path, error))?;
         }
     }
     Ok(())

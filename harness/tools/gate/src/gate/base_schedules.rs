@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use consensus_bench_explore::Violation;
+use consensus_bench_owned::Temporary;
 use consensus_bench_paired::request::{ChildRequest, Schedules};
 use consensus_bench_paired::{BASE, HEAD};
 use consensus_bench_process::child::{ChildError, QUICK, ask, run_for_answer};
@@ -134,7 +135,7 @@ impl Base<'_, '_> {
         }
         let Some(program) = self.program(protocol, progress)? else { return Ok(true) };
         let home =
-            tempfile::tempdir().map_err(|source| io_error("folder for findings", source).to_string())?;
+            Temporary::folder().map_err(|source| io_error("folder for findings", source).to_string())?;
         let mut command = Command::new(&program);
         command
             .args(["explore", "--format", "json", "--protocol", protocol, "--replay"])

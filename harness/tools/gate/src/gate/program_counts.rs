@@ -8,6 +8,7 @@ use std::time::Duration;
 use consensus_bench_data::files;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::row::Row;
+use consensus_bench_owned::Temporary;
 use consensus_bench_process::child::{QUICK, output_of};
 
 use super::error::GateError;
@@ -96,7 +97,7 @@ fn run_scenarios(
     seed: u64,
     protocols: &[String],
 ) -> Result<Vec<Row>, GateError> {
-    let home = tempfile::tempdir().map_err(|source| io_error("folder for runs", source))?;
+    let home = Temporary::folder().map_err(|source| io_error("folder for runs", source))?;
     let mut command = Command::new(program);
     command
         .args(["run", "--quiet", "--no-history", "--format", "json"])

@@ -7,6 +7,7 @@ use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_judge::allow_trades;
 use consensus_bench_load::interrupt;
+use consensus_bench_owned::Temporary;
 use consensus_bench_process::exit::EXIT_BASELINE;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
@@ -196,8 +197,8 @@ pub struct Programs {
 
 impl Programs {
     /// Copies the programs to paths of equal length in a temporary folder.
-    pub(super) fn copied(&self) -> Result<(tempfile::TempDir, BuiltPrograms), GateError> {
-        let folder = tempfile::tempdir().map_err(|source| io_error("folder for programs", source))?;
+    pub(super) fn copied(&self) -> Result<(Temporary, BuiltPrograms), GateError> {
+        let folder = Temporary::folder().map_err(|source| io_error("folder for programs", source))?;
         let copy = |from: &Path, name: &str| {
             let to = folder.path().join(name);
             std::fs::copy(from, &to).map(|_| to).map_err(|source| io_error(from, source))

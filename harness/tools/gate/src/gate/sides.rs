@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_load::interrupt;
+use consensus_bench_owned::{Temporary, remove_leftovers};
 use consensus_bench_process::caller::folder_of_caller;
 use consensus_bench_process::child::own_program;
 use consensus_bench_process::exit::EXIT_BASELINE;
@@ -235,6 +236,7 @@ impl<'a> Checkouts<'a> {
             let folder = self.store.home.join(FOLDER);
             let root = &head.repository.root;
             let lock = lock(&folder)?;
+            remove_leftovers(&folder);
             let working =
                 Metadata::of_build(&root.join(&head.workspace_path), &self.build_of(HEAD).arguments);
             let links =
@@ -403,7 +405,7 @@ pub(super) fn identity_of(path: &Path) -> Option<(u64, u64)> {
 
 /// Returns whether two programs are identical in everything that runs, as after a change to comments.
 pub(super) fn is_same_program(one: &Path, other: &Path) -> bool {
-    let Ok(folder) = tempfile::tempdir() else { return false };
+    let Ok(folder) = Temporary::folder() else { return false };
     let stripped = |program: &Path, name: &str| {
         let path = folder.path().join(name);
         write_stripped(program, &path).ok().map(|_| path)

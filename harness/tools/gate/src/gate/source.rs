@@ -16,6 +16,7 @@ mod toolchain;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use consensus_bench_owned::Temporary;
 use consensus_bench_store::Store;
 use thiserror::Error;
 
@@ -232,8 +233,8 @@ impl Repository {
         Some(shown.stdout)
     }
 
-    /// Checks out a commit in `folder`, after removing anything that an earlier run left there. The folder is removed
-    /// on drop. Files that are unchanged since the last worktree in this folder keep their modification times.
+    /// Checks out a commit in `folder`, after removing what a killed run left there. Fails if anything else is there. The
+    /// folder is removed on drop. Files that are unchanged since the last worktree in this folder keep their modification times.
     pub fn worktree(&self, commit: &str, folder: &Path) -> Result<Worktree, SourceError> {
         self.worktree_of(Path::new(""), commit, folder)
     }
@@ -242,8 +243,11 @@ impl Repository {
     pub fn worktree_of(&self, place: &Path, commit: &str, folder: &Path) -> Result<Worktree, SourceError> {
         // Normalise the path, because joining an empty `place` adds a trailing slash.
         let workspace = folder.join(place).components().collect();
-        let tree = Worktree { root: self.root.clone(), top: folder.into(), folder: workspace };
-        tree.remove();
+        let reserved = std::fs::create_dir_all(folder.parent().unwrap_or(folder))
+            .and_then(|()| Temporary::at(folder))
+            .map_err(|source| SourceError::Io { path: folder.into(), source })?;
+        let root = self.root.clone();
+        let tree = Worktree { root, top: folder.into(), folder: workspace, _reserved: Some(reserved) };
         let path = folder.to_string_lossy();
         // A checkout that was killed is still locked, and needs the flag twice.
         git::check_out(&self.root, &["worktree", "add", "--detach", "--force", "--force", &path, commit])?;
@@ -264,21 +268,11 @@ pub struct Worktree {
     pub(super) top: PathBuf,
     /// The folder of the workspace.
     pub folder: PathBuf,
+    /// What removes the checkout, together with its entry in the repository.
+    _reserved: Option<Temporary>,
 }
 
 impl Worktree {
-    fn remove(&self) {
-        if !self.top.exists() {
-            return;
-        }
-        let path = self.top.to_string_lossy();
-        if git(&self.root, &["worktree", "remove", "--force", "--force", &path]).is_err() {
-            // The folder is an incomplete worktree that git does not know. `git worktree prune` would also drop the
-            // user's worktrees on disks that are not mounted, and the next checkout replaces a stale entry anyway.
-            std::fs::remove_dir_all(&self.top).ok();
-        }
-    }
-
     /// Copies the lock file of `other` if this commit has none, so that both sides have the same dependencies.
     pub fn lend_lock_file(&self, other: &Worktree) -> Result<(), SourceError> {
         lock_file::lend(&other.folder, &self.folder)
@@ -355,12 +349,6 @@ fn excerpt(printed: &str) -> String {
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(MAX_ERROR_LINES));
     let first_error = earlier.iter().skip_while(|line| !line.starts_with("error")).take(2);
     first_error.chain(last).copied().collect::<Vec<_>>().join("\n")
-}
-
-impl Drop for Worktree {
-    fn drop(&mut self) {
-        self.remove();
-    }
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use consensus_bench_data::results::{Better, Metric, Outcome, reason_not_to_compa
 use consensus_bench_data::row::Row;
 use consensus_bench_data::threshold::{ThresholdOutcome, kept};
 use consensus_bench_load::progress::Progress;
+use consensus_bench_owned::Temporary;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
 
@@ -50,7 +51,7 @@ impl Gate<'_> {
         if !jobs.iter().any(|job| has_target(policy, &job.id())) {
             return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }
-        let folder = tempfile::tempdir().map_err(|source| io_error("folder for logs", source))?;
+        let folder = Temporary::folder().map_err(|source| io_error("folder for logs", source))?;
         let mut results = Vec::new();
         let mut left_out = Vec::new();
         let limit = self.time.deadline_for(Tier::Targets);

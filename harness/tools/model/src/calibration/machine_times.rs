@@ -10,6 +10,7 @@ use consensus_bench_data::machine::{ThreadOwner, keep_to_cores_of};
 use consensus_bench_data::scenario::Arrivals;
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::load::{ArrivalSchedule, Pacer};
+use consensus_bench_owned::Temporary;
 use consensus_bench_run::run::RunError;
 use consensus_bench_stats::Spread;
 use protocol_core::{
@@ -62,7 +63,7 @@ pub fn measure_rare_flushes(
     resume_ns: f64,
     pause: Duration,
 ) -> Result<Spread, RunError> {
-    let logs = tempfile::tempdir_in(folder).map_err(io_error("folder for logs in", folder))?;
+    let logs = Temporary::folder_in(folder).map_err(io_error("folder for logs in", folder))?;
     let path = logs.path().to_path_buf();
     let times = on_pinned_thread(ThreadOwner::Cluster, move || time_flushes(&path, rounds, pause))?;
     Ok(Spread::of(times).less(resume_ns))

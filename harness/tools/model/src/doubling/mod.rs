@@ -10,6 +10,7 @@ use consensus_bench_data::results::{Better, Class, Knob, Metric, Number, NumberK
 use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
+use consensus_bench_owned::Temporary;
 use consensus_bench_run::admission::Admission;
 use consensus_bench_run::job::Job;
 use consensus_bench_table::missing_numbers;
@@ -48,7 +49,7 @@ pub fn mark_knob_dependent_metrics(
     let mut violations = Vec::new();
     let mut run = |job: &Job, knob: Knob| {
         // Histograms of these runs must not replace those of the row.
-        let own = tempfile::tempdir_in(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+        let own = Temporary::folder_in(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
         if let Some(refused) = Admission::of([(job.id(), job.clone())], folder).refused.pop() {
             return Err(refused.reason);
         }

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use consensus_bench_owned::Temporary;
 use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
-use tempfile::TempDir;
 
 use super::CoverageError;
 use crate::gate::source::{self, cargo};
@@ -31,7 +31,7 @@ impl LlvmTools {
 pub(super) struct Instrumented {
     program: PathBuf,
     /// The folder to which each run writes its counters.
-    runs: TempDir,
+    runs: Temporary,
 }
 
 impl Instrumented {
@@ -41,7 +41,7 @@ impl Instrumented {
         target: &Path,
         progress: &dyn Fn(&str),
     ) -> Result<Instrumented, CoverageError> {
-        let folder = || tempfile::tempdir().map_err(|error| CoverageError::Tool(error.to_string()));
+        let folder = || Temporary::folder().map_err(|error| CoverageError::Tool(error.to_string()));
         let runs = folder()?;
         let of_build_scripts = folder()?;
         let mut command = cargo::instrumented_command(workspace, target);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use consensus_bench_callgrind::{self as callgrind, Executed, NO_SYMBOLS};
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::metric::{self, Key};
+use consensus_bench_owned::Temporary;
 use consensus_bench_paired::request::{ChildRequest, CountRequest};
 use consensus_bench_process::child::{ChildError, QUICK, ask, ask_within};
 use consensus_bench_run::run::{COUNTED_FUNCTION, CountedCommits, RunError, count_commits};
@@ -189,7 +190,7 @@ fn count_once(
         source_folder: program.into(),
         reason,
     };
-    let folder = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
+    let folder = Temporary::folder().map_err(|error| failed(error.to_string()))?;
     let file = folder.path().join("counts");
     let command = callgrind::command(program, COUNTED_FUNCTION, &file, &[]);
     let answer =

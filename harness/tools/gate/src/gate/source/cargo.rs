@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use consensus_bench_owned::Temporary;
 use consensus_bench_process::child::{TOOL_TIMEOUT, output_of, output_with_progress};
 use serde::Deserialize;
 
@@ -116,7 +117,7 @@ fn encoded_alignment_flag() -> String {
 /// Returns the flags of a normal build in `folder`, or `None` if even an empty package can't be built. The real build
 /// then reports the reason.
 fn configured_flags(folder: &Path) -> Option<String> {
-    let package = tempfile::tempdir().ok()?;
+    let package = Temporary::folder().ok()?;
     let write = |file: &str, text: &str| std::fs::write(package.path().join(file), text).ok();
     write(
         "Cargo.toml",

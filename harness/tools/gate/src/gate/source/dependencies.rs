@@ -6,6 +6,8 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_owned::Temporary;
+
 use super::{Worktree, times};
 
 /// The folder of optimised builds, within a target directory or one of its platform folders. What cargo keeps below it
@@ -24,16 +26,13 @@ pub(in crate::gate) fn reuse(other: &Path, target: &Path, tree: &Worktree) {
         return;
     }
     // Copy under a temporary name, because an incomplete target directory would look damaged.
-    let begun = target.with_extension("begun");
-    fs::remove_dir_all(&begun).ok();
-    let lend_folder = |folder: PathBuf| copy_folder(&other.join(&folder), &begun.join(&folder));
-    let copied = release_folders(other)
+    let Some(Ok(begun)) = target.parent().map(Temporary::name_in) else { return };
+    let lend_folder = |folder: PathBuf| copy_folder(&other.join(&folder), &begun.path().join(&folder));
+    release_folders(other)
         .and_then(|folders| folders.into_iter().try_for_each(lend_folder))
         .and_then(|()| times::renew(&tree.top))
-        .and_then(|()| fs::rename(&begun, target));
-    if copied.is_err() {
-        fs::remove_dir_all(&begun).ok();
-    }
+        .and_then(|()| fs::rename(begun.path(), target))
+        .ok();
 }
 
 /// Returns the folders of optimised builds: the default one, and one for each explicitly requested platform.
@@ -94,7 +93,7 @@ mod tests {
         );
         write(&tree.join("Cargo.toml"), &manifest);
         write(&tree.join("src/main.rs"), &format!("fn main() {{ print!(\"{word}\") }}"));
-        Worktree { root: tree.into(), top: tree.into(), folder: tree.into() }
+        Worktree { root: tree.into(), top: tree.into(), folder: tree.into(), _reserved: None }
     }
 
     #[test]

@@ -1,7 +1,9 @@
 //! Path dependencies that lie outside the repository. A commit names them relative to its own folder, so its checkout
 //! needs links to them.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use consensus_bench_owned::Temporary;
 
 use super::Worktree;
 use super::metadata::{Metadata, Package};
@@ -12,7 +14,7 @@ const HARNESS_PACKAGE: &str = "consensus-bench";
 /// Links beside the checkouts. They are removed on drop.
 #[derive(Default)]
 pub(in crate::gate) struct NeighbourLinks {
-    links: Vec<PathBuf>,
+    links: Vec<Temporary>,
     /// The names of the packages outside the repository.
     packages: Vec<String>,
 }
@@ -37,13 +39,14 @@ impl NeighbourLinks {
                 let name = package.folder().strip_prefix(real).ok()?.components().next()?;
                 Some((real.join(name), own.join(name)))
             });
-            let Some((real, link)) = place.filter(|(_, link)| !made.links.contains(link)) else { continue };
-            // A run that was killed leaves its links behind.
-            if link.is_symlink() {
-                std::fs::remove_file(&link).ok();
+            let Some((real, link)) = place else { continue };
+            // A link that an earlier package has made can't be reserved again. Without a link, the build fails and names
+            // the package.
+            if let Ok(link) = Temporary::at(&link)
+                && std::os::unix::fs::symlink(real, link.path()).is_ok()
+            {
+                made.links.push(link);
             }
-            // Without the link, the build fails and names the package.
-            made.links.extend(std::os::unix::fs::symlink(real, &link).is_ok().then_some(link));
         }
         made
     }
@@ -79,11 +82,5 @@ impl NeighbourLinks {
                 ))
             }),
         }
-    }
-}
-
-impl Drop for NeighbourLinks {
-    fn drop(&mut self) {
-        self.links.iter().for_each(|link| drop(std::fs::remove_file(link)));
     }
 }

@@ -229,11 +229,7 @@ mod tests {
         };
         write(lock_file::FILE, "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.0\"\n");
         // The working tree stands for its own commit.
-        let head = std::mem::ManuallyDrop::new(Worktree {
-            root: root.clone(),
-            top: root.clone(),
-            folder: root.clone(),
-        });
+        let head = Worktree { root: root.clone(), top: root.clone(), folder: root.clone(), _reserved: None };
         let build = BuildPolicy { arguments: Vec::new(), program: "own".into() };
         assert!(working.as_build_of(&head, &root, &build, &|_| {}).is_some());
 

@@ -33,14 +33,10 @@ fn worktree_has_its_commit_and_is_removed_on_drop() {
     let second = commit(&repository, "a", "2");
     let elsewhere = tempfile::tempdir().unwrap();
     let path = elsewhere.path().join("base");
-    // Left behind by a run that was killed.
-    std::fs::create_dir(&path).unwrap();
-    let tree = repository.worktree(&first, &path).unwrap();
-    assert_eq!(std::fs::read_to_string(path.join("a")).unwrap(), "1");
-    // Another run takes the folder over.
-    let again = repository.worktree(&second, &path).unwrap();
-    assert_eq!(std::fs::read_to_string(path.join("a")).unwrap(), "2");
-    drop((tree, again));
+    for (commit, text) in [(&first, "1"), (&second, "2")] {
+        let _tree = repository.worktree(commit, &path).unwrap();
+        assert_eq!(std::fs::read_to_string(path.join("a")).unwrap(), text);
+    }
     assert!(!path.exists());
     let known = stdout_text(&git(&repository.root, &["worktree", "list"]).unwrap());
     assert_eq!(known.lines().count(), 1, "{known}");
@@ -54,13 +50,28 @@ fn a_checkout_that_was_killed_stops_no_later_one() {
     let elsewhere = tempfile::tempdir().unwrap();
     let path = elsewhere.path().join("base");
     for keeps_folder in [true, false] {
+        let killed = Temporary::at(&path).unwrap();
         git(&repository.root, &["worktree", "add", "--detach", "--lock", &path.to_string_lossy()]).unwrap();
         if !keeps_folder {
             std::fs::remove_dir_all(&path).unwrap();
         }
+        killed.abandon();
         drop(repository.worktree(&first, &path).unwrap());
         assert_eq!(stdout_text(&git(&repository.root, &["worktree", "list"]).unwrap()).lines().count(), 1);
     }
+}
+
+#[test]
+fn a_worktree_of_the_user_in_our_place_is_left_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let repository = repository(folder.path());
+    let first = commit(&repository, "a", "1");
+    let path = folder.path().join("base");
+    git(&repository.root, &["worktree", "add", "--detach", "base"]).unwrap();
+    std::fs::write(path.join("a"), "edited").unwrap();
+    let error = repository.worktree(&first, &path).unwrap_err().to_string();
+    assert!(error.contains("left alone"), "{error}");
+    assert_eq!(std::fs::read_to_string(path.join("a")).unwrap(), "edited");
 }
 
 #[test]
