@@ -16,7 +16,7 @@ use protocol_live::{
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval at which it checks a child that has closed its standard output, and so is probably exiting.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// The time to wait for the rest of the answer after an exit. A descendant may keep the pipe open for longer.
+/// The time to wait for the rest of the answer after a successful exit. A descendant may keep the pipe open for longer.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_ANSWER_MIB: usize = 256;
 /// Longer lines are passed on in pieces of this size.
@@ -81,6 +81,7 @@ pub(super) struct Running {
     child: Child,
     lines: Receiver<Vec<u8>>,
     errors: Capture,
+    drain_timeout: Duration,
 }
 
 impl Running {
@@ -100,7 +101,7 @@ impl Running {
         let (stdout, stderr) =
             child.stdout.take().zip(child.stderr.take()).ok_or(io::ErrorKind::BrokenPipe)?;
         let lines = read_lines(stdout, MAX_LINE_BYTES, MAX_QUEUED_LINES)?;
-        Ok(Running { child, lines, errors: Capture::read(stderr)? })
+        Ok(Running { child, lines, errors: Capture::read(stderr)?, drain_timeout: DRAIN_TIMEOUT })
     }
 
     /// Waits for the exit. Unless the child succeeds, all that is left of it is killed.
@@ -111,7 +112,7 @@ impl Running {
         on_line: &dyn Fn(&[u8]),
     ) -> io::Result<ChildExit> {
         let ended = self.read_answer(shortened_in_tests(limit), is_interrupted, on_line);
-        if !ended.as_ref().is_ok_and(|(status, _)| status.success()) {
+        if ended.is_err() {
             end_group(&mut self.child);
         }
         let stderr = self.errors.after_exit();
@@ -142,11 +143,17 @@ impl Running {
                 on_line(&line);
                 answer.extend(line);
             }
-            if exited.is_none() {
-                exited = self.child.try_wait()?.map(|status| (status, Instant::now()));
+            if exited.is_none()
+                && let Some(status) = self.child.try_wait()?
+            {
+                // What is left of a failed child would otherwise hold the pipe open until the timeout.
+                if !status.success() {
+                    end_group(&mut self.child);
+                }
+                exited = Some((status, Instant::now()));
             }
             match exited {
-                Some((status, at)) if is_closed || has_passed(at, DRAIN_TIMEOUT) => {
+                Some((status, at)) if is_closed || has_passed(at, self.drain_timeout) => {
                     return Ok((status, answer));
                 }
                 None if is_interrupted() => return Err(io::ErrorKind::Interrupted.into()),
@@ -189,6 +196,15 @@ mod tests {
     fn a_descendant_that_holds_the_pipes_does_not_hide_the_exit() {
         let ended = run("sleep 6000 & echo error: lost >&2; exit 3", &[], LONG).unwrap();
         assert_eq!(ended.summary(), "ended (exit status: 3); it printed: error: lost");
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_descendants_of_a_failed_child_are_not_waited_for() {
+        let script = "(sleep 60; echo late) & echo answer; exit 3";
+        let running = Running::start(Command::new("sh").args(["-c", script]), &[]).unwrap();
+        let ended = Running { drain_timeout: LONG, ..running }.wait(LONG, &|| false, &|_| {}).unwrap();
+        assert_eq!((ended.status.code(), &ended.stdout[..]), (Some(3), &b"answer\n"[..]));
     }
 
     #[test]
