@@ -43,7 +43,7 @@ pub use disks::DiskSights;
 pub use faults::faults_not_measured;
 pub use machines::describe_machine;
 pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
-pub use names::{name_among, variant_among, variants};
+pub use names::{RowNames, name_among, variants};
 pub use numbers::{QUEUEING_MARK, legend, response_notes};
 pub use ranking::ranking_table;
 pub use scalability::scalability_table;

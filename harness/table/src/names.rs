@@ -1,6 +1,6 @@
 //! Names rows. A name holds the protocol, and beyond that only what tells the row from the others beside it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::{Features, Row};
@@ -10,35 +10,76 @@ const MAX_NAME_CHARS: usize = 40;
 /// The number of words that remain of a shortened setting.
 const SHORT_WORDS: usize = 2;
 
+/// The [names](name_among) of a set of rows. They are found together, because each depends on all the others.
+#[derive(Clone, Debug)]
+pub struct RowNames<'a> {
+    rows: Vec<&'a Row>,
+    /// The names, by the addresses of their rows.
+    names: BTreeMap<usize, String>,
+}
+
+impl<'a> RowNames<'a> {
+    /// Names the rows, in time linear in their number.
+    pub fn among(rows: impl IntoIterator<Item = &'a Row>) -> RowNames<'a> {
+        let rows: Vec<&Row> = rows.into_iter().collect();
+        let mut namesakes: BTreeMap<(&str, &str), Vec<&Row>> = BTreeMap::new();
+        for row in &rows {
+            namesakes.entry((&row.protocol, &row.plan.name)).or_default().push(row);
+        }
+        let mut names = BTreeMap::new();
+        for alike in namesakes.values() {
+            names.extend(alike.iter().map(|row| address_of(row)).zip(names_of_namesakes(alike)));
+        }
+        RowNames { rows, names }
+    }
+
+    /// Returns a row's name among these rows, whether or not it is one of them.
+    pub fn of(&self, row: &Row) -> String {
+        self.names
+            .get(&address_of(row))
+            .cloned()
+            .unwrap_or_else(|| name_among(self.rows.iter().copied(), row))
+    }
+}
+
+fn address_of(row: &Row) -> usize {
+    std::ptr::from_ref(row).addr()
+}
+
 /// Returns a row's name among `all`: its protocol, and what tells it from that protocol's other rows of its scenario, as
 /// in `raft-rs linger_us=8 [tcp]`.
 pub fn name_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> String {
-    let alike = with_namesakes(all, row);
-    let mut differences = differences(&alike);
-    let longest = differences.iter().map(Difference::width).sum::<usize>() + row.protocol.chars().count();
+    names_of_namesakes(&with_namesakes(all, row)).swap_remove(0)
+}
+
+/// Returns the names of one or more rows that have the same protocol and scenario.
+fn names_of_namesakes(alike: &[&Row]) -> Vec<String> {
+    let first = alike[0];
+    let mut differences = differences(alike);
+    let longest = differences.iter().map(Difference::width).sum::<usize>() + first.protocol.chars().count();
     if longest > MAX_NAME_CHARS {
         shorten(&mut differences);
     }
-    let mut parts = vec![row.protocol.clone()];
-    match &alike[..] {
-        [_] => parts.extend(row.variant.iter().cloned()),
-        _ => parts.extend(differences.iter().filter_map(Difference::of_first)),
-    }
     let media: [fn(&Row) -> &'static str; 2] = [Row::network_name, |row| row.plan.storage.name()];
-    let differing = media.iter().filter(|of| alike.iter().any(|other| of(other) != of(row)));
-    let media: Vec<&str> = differing.map(|of| of(row)).collect();
-    parts.extend((!media.is_empty()).then(|| format!("[{}]", media.join(", "))));
-    parts.join(" ")
+    let differing: Vec<_> =
+        media.iter().filter(|of| alike.iter().any(|other| of(other) != of(first))).collect();
+    let mut names = Vec::new();
+    for (index, row) in alike.iter().enumerate() {
+        let mut parts = vec![row.protocol.clone()];
+        match alike {
+            [_] => parts.extend(row.variant.iter().cloned()),
+            _ => parts.extend(differences.iter().filter_map(|one| one.of_row(index))),
+        }
+        if !differing.is_empty() {
+            parts.push(format!("[{}]", differing.iter().map(|of| of(row)).collect::<Vec<_>>().join(", ")));
+        }
+        names.push(parts.join(" "));
+    }
+    names
 }
 
-/// Returns the settings, cargo features, cluster size, rate and delay that tell a row from its protocol's other rows of its
-/// scenario, each in full as `NAME=VALUE`.
-pub fn variant_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> Vec<String> {
-    differences(&with_namesakes(all, row)).iter().filter_map(Difference::of_first).collect()
-}
-
-/// Returns the [variant](variant_among) of each row among all of them, in time linear in their number. The rows have
-/// one protocol and one scenario.
+/// Returns the settings, cargo features, cluster size, rate and delay that tell each row from the others, each in full as
+/// `NAME=VALUE`. The rows have the same protocol and scenario.
 pub fn variants(rows: &[&Row]) -> Vec<Vec<String>> {
     let differences = differences(rows);
     (0..rows.len()).map(|index| differences.iter().filter_map(|one| one.of_row(index)).collect()).collect()
@@ -71,10 +112,6 @@ impl Difference {
     fn of(name: &str, rows: &[&Row], value: impl Fn(&Row) -> String) -> Option<Difference> {
         let values: Vec<_> = rows.iter().map(|row| Some(value(row))).collect();
         values.iter().any(|value| *value != values[0]).then(|| Difference { name: name.into(), values })
-    }
-
-    fn of_first(&self) -> Option<String> {
-        self.of_row(0)
     }
 
     fn of_row(&self, index: usize) -> Option<String> {
@@ -123,6 +160,9 @@ fn constant_rate_per_s(row: &Row) -> Option<f64> {
 /// is named.
 fn differing_features(rows: &[&Row]) -> Vec<Difference> {
     let builds: Vec<&Features> = rows.iter().filter_map(|row| row.features.as_ref()).collect();
+    if builds.iter().all(|build| *build == builds[0]) {
+        return Vec::new();
+    }
     let mut groupings = BTreeSet::new();
     let mut differing = Features::differing(&builds);
     differing
@@ -159,7 +199,9 @@ mod tests {
     }
 
     fn names(rows: &[Row]) -> Vec<String> {
-        rows.iter().map(|row| name_among(rows.iter(), row)).collect()
+        let names = RowNames::among(rows.iter());
+        assert!(rows.iter().all(|row| names.of(row) == name_among(rows.iter(), row)));
+        rows.iter().map(|row| names.of(row)).collect()
     }
 
     #[test]
@@ -206,7 +248,7 @@ mod tests {
         let rows = [of(1.0), of(64.0)];
         assert_eq!(names(&rows)[1], "raft-rs max_inflight…=64 max_size…=64");
         assert_eq!(
-            variant_among(rows.iter(), &rows[0]),
+            variants(&rows.iter().collect::<Vec<_>>())[0],
             ["max_inflight_messages=1", "max_size_per_msg_bytes=1"]
         );
     }

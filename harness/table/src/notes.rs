@@ -9,7 +9,7 @@ use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};
 use super::timeline::{describe_timeline, timeline_departures};
-use super::{legend, missing_numbers, name_among, omission_reason, response_notes, shown_rows};
+use super::{RowNames, legend, missing_numbers, omission_reason, response_notes, shown_rows};
 
 const CPU_PER_COMMIT_NOTE: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
 
@@ -181,12 +181,13 @@ fn timing_notes(rows: &[&Row]) -> Vec<String> {
 /// stands for all its rows if they have the same text.
 pub(crate) fn group_by_text(rows: &[&Row], words: impl Fn(&Row) -> Option<String>) -> Vec<(String, String)> {
     let texts: Vec<_> = rows.iter().map(|row| words(row)).collect();
+    let names = RowNames::among(rows.iter().copied());
     let mut said: Vec<(&String, Vec<String>)> = Vec::new();
     for (row, text) in rows.iter().zip(&texts) {
         let Some(words) = text else { continue };
         let is_shared =
             rows.iter().zip(&texts).all(|(other, its)| other.protocol != row.protocol || its == text);
-        let name = if is_shared { row.protocol.clone() } else { name_among(rows.iter().copied(), row) };
+        let name = if is_shared { row.protocol.clone() } else { names.of(row) };
         match said.iter_mut().find(|(known, _)| *known == words) {
             Some((_, names)) if names.contains(&name) => {}
             Some((_, names)) => names.push(name),

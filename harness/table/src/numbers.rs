@@ -8,7 +8,7 @@ use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, Nu
 use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};
-use super::{Table, is_stress, name_among};
+use super::{RowNames, Table, is_stress};
 
 /// The mark after the name of a row whose response times are mostly queueing.
 pub const QUEUEING_MARK: &str = "§";
@@ -62,7 +62,8 @@ pub fn values_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<S
 
 /// Returns notes on the response times of these rows, such as which are mostly queueing and what the floor is.
 pub fn response_notes(rows: &[&Row]) -> Vec<String> {
-    let name = |row| name_among(rows.iter().copied(), row);
+    let names = RowNames::among(rows.iter().copied());
+    let name = |row| names.of(row);
     let queueing = rows.iter().filter_map(|row| row.queueing().map(|why| format!("{} ({why})", name(row))));
     let queueing = queueing.collect::<Vec<_>>().join(", ");
     let mut notes = Vec::new();

@@ -22,7 +22,7 @@ pub use conditions::describe_conditions;
 pub use grid::{Grid, WIDE_MARK};
 
 use crate::layout::{Layout, is_rising};
-use crate::{QUEUEING_MARK, name_among, shown_rows};
+use crate::{QUEUEING_MARK, RowNames, shown_rows};
 
 /// The tables of the rows that [share a table](crate::share_a_table).
 #[derive(Default)]
@@ -89,16 +89,17 @@ struct NamedRows<'a> {
     all: &'a [&'a Row],
     /// The rows whose numbers may be shown.
     shown: Vec<&'a Row>,
+    names: RowNames<'a>,
 }
 
 impl<'a> NamedRows<'a> {
     fn of(all: &'a [&'a Row]) -> NamedRows<'a> {
-        NamedRows { all, shown: shown_rows(all).collect() }
+        NamedRows { all, shown: shown_rows(all).collect(), names: RowNames::among(all.iter().copied()) }
     }
 
     /// Returns a row's name for a sentence.
     fn name(&self, row: &Row) -> String {
-        name_among(self.all.iter().copied(), row)
+        self.names.of(row)
     }
 
     /// Returns the names of the shown rows that meet a condition as a list, or `None` if no row does.

@@ -21,7 +21,7 @@ use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
 use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_store::{NamedRuns, Store, StoreError};
-use consensus_bench_table::{by_table, distinct, name_among, share_a_table, shows_numbers};
+use consensus_bench_table::{RowNames, by_table, distinct, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
 
 /// The maximum number of history entries read for a row. The protocols of a scenario share it.
@@ -94,6 +94,7 @@ pub struct Rows<'a> {
     pub title: String,
     /// All rows, including those without numbers.
     pub all: Vec<&'a Row>,
+    names: RowNames<'a>,
 }
 
 impl ToInner<Material> for Material {
@@ -316,7 +317,7 @@ impl<'a> Rows<'a> {
 
     /// Returns a row's name in this scenario: its protocol, and what tells it from that protocol's other rows.
     pub fn name_of(&self, row: &Row) -> String {
-        name_among(self.all.iter().copied(), row)
+        self.names.of(row)
     }
 
     /// Returns whether earlier rows did other work under the same name.
@@ -335,7 +336,7 @@ pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ro
             1 => scenario.into(),
             number => format!("{scenario} (plan {number})"),
         };
-        Rows { scenario, title, all }
+        Rows { scenario, title, names: RowNames::among(all.iter().copied()), all }
     };
     by_table(rows, |_, _| true).into_iter().map(titled).collect()
 }

@@ -7,7 +7,7 @@ use consensus_bench_data::results::{Metric, Number, NumberKind};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_table::quantity::{counted, in_unit};
-use consensus_bench_table::{is_rising, name_among};
+use consensus_bench_table::{RowNames, is_rising, shows_numbers};
 
 use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style, View};
 use super::{card_from_views, ids, view};
@@ -99,10 +99,9 @@ fn values_of(rows: &Rows, setting: &str) -> Vec<Option<f64>> {
 
 /// Returns the rows of the protocols for which a setting was given.
 fn rows_with<'a>(rows: &Rows<'a>, setting: &str) -> impl Iterator<Item = &'a Row> {
-    let has_it = |row: &Row| {
-        rows.all.iter().any(|one| one.protocol == row.protocol && one.settings.contains_key(setting))
-    };
-    rows.all.iter().copied().filter(move |row| has_it(row))
+    let having = rows.all.iter().filter(|row| row.settings.contains_key(setting));
+    let protocols: BTreeSet<&String> = having.map(|row| &row.protocol).collect();
+    rows.all.iter().copied().filter(move |row| protocols.contains(&row.protocol))
 }
 
 /// Returns the keys under which the rows have a quantity. The part with the highest rate comes first, because a
@@ -125,19 +124,19 @@ fn keys_of(rows: &Rows, quantity: &Key) -> Vec<Key> {
 
 fn chart(title: String, rows: &Rows, setting: &str, key: &Key, label: &str) -> ChartData {
     let values = values_of(rows, setting);
-    let shown: Vec<&Row> =
-        rows_with(rows, setting).filter(|row| rows.shown().any(|one| std::ptr::eq(one, *row))).collect();
+    let shown: Vec<&Row> = rows_with(rows, setting).filter(|row| shows_numbers(row)).collect();
     let without_setting = |row: &&Row| {
         let mut rest = Row { variant: Vec::new(), ..(*row).clone() };
         rest.settings.remove(setting);
         rest
     };
     let rests: Vec<Row> = shown.iter().map(without_setting).collect();
+    let names = RowNames::among(&rests);
     let mut series: Vec<ChartSeries> = Vec::new();
     for (row, rest) in shown.iter().zip(&rests) {
         let place = values.iter().position(|value| value.as_ref() == row.settings.get(setting));
         let Some(point) = place.and_then(|place| point(row, key, place)) else { continue };
-        let name = name_among(rests.iter(), rest);
+        let name = names.of(rest);
         match series.iter_mut().find(|one| one.name == name) {
             Some(known) => known.points.push(point),
             None => {
