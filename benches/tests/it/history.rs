@@ -9,6 +9,9 @@ use consensus_bench::history::{History, Retention, before, now_unix_ms};
 use crate::place::{Place, text};
 
 const RUN: &[u8] = files::SAMPLE;
+/// A scenario that takes a moment, and in which small proposals get advice.
+const BRIEF: &str = "[[scenario]]\nname = 'a'\n\
+    measure = { kind = 'exact', replicas = [3], clients = [1, 64], commits = 640, recovery = false }";
 
 /// A folder in which `history` is called.
 struct Recorded(Place);
@@ -246,15 +249,26 @@ fn every_command_explains_itself_with_an_example() {
     }
 }
 
+#[test]
+fn advice_on_a_baseline_keeps_that_of_all_rows_of_its_run() {
+    let place = Place::with("s.toml", BRIEF);
+    place.says("run --file s.toml --protocol raft-rs --set largest_proposal_commands=1,2");
+    place.says("baseline save b latest");
+    let given = place.json("recommend b --format json");
+    let run = place.home().join(place.json("history show 1 --format json")["run_id"].as_str().unwrap());
+    let stored: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(run.join("advice.json")).unwrap()).unwrap();
+    assert!(given["recommendations"].as_array().unwrap().len() >= 2, "{given}");
+    assert_eq!(stored["recommendations"], given["recommendations"]);
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn reading_commands_give_the_same_answers_in_a_full_and_in_a_read_only_home() {
     if !skip::succeeds("unshare -rm mount -t tmpfs tmpfs /tmp") {
         return skip::unavailable("this user can't mount a file system in a namespace");
     }
-    let scenario = "[[scenario]]\nname = 'a'\n\
-                    measure = { kind = 'exact', replicas = [3], clients = [1, 16], commits = 64, recovery = false }";
-    let place = Place::with("s.toml", scenario);
+    let place = Place::with("s.toml", BRIEF);
     place.says("run --file s.toml --protocol raft-rs --set largest_proposal_commands=1");
     let script = r#"
         set -e

@@ -261,7 +261,7 @@ impl Recommend {
                 let folder = folder.clone().or_else(|| store.folder_of(&one));
                 (one, folder)
             };
-            runs.extend(found.runs.into_iter().map(with_folder));
+            runs.extend(joined_by_id(found.runs).into_iter().map(with_folder));
         }
         let has = |run: &Run, name: &String| run.rows.iter().any(|one| is_row_of(suite, name, &one.protocol));
         if let Some(absent) = self.protocol.iter().find(|name| !runs.iter().any(|(run, _)| has(run, name))) {
@@ -274,6 +274,18 @@ impl Recommend {
         runs.retain(|(run, _)| self.protocol.is_empty() || self.protocol.iter().any(|name| has(run, name)));
         Ok(runs)
     }
+}
+
+/// Joins the runs that have the same id. A baseline has a run for each row, but advice is stored for a whole run.
+fn joined_by_id(runs: Vec<Run>) -> Vec<Run> {
+    let mut joined: Vec<Run> = Vec::new();
+    for mut run in runs {
+        match joined.iter_mut().find(|known| known.run_id == run.run_id) {
+            Some(known) => known.rows.append(&mut run.rows),
+            None => joined.push(run),
+        }
+    }
+    joined
 }
 
 /// Returns whether `row` names the protocol, or the protocol in one of its read modes.
