@@ -134,6 +134,8 @@ pub struct Session {
     /// The run as programs read it, which is converted when they ask for it.
     released: OnceLock<RunResults>,
     throttle: WriteThrottle,
+    /// Whether the results have changed since they were written.
+    has_unwritten_rows: bool,
     /// The descriptors of the protocols that ran, by name, for the advice.
     descriptors: BTreeMap<String, Descriptor>,
     /// The protocols of the program.
@@ -217,6 +219,7 @@ impl Session {
             results,
             released: OnceLock::new(),
             throttle: WriteThrottle::start(),
+            has_unwritten_rows: false,
             descriptors: BTreeMap::new(),
             suite: Suite::default(),
             details: false,
@@ -321,18 +324,38 @@ impl Session {
         let listed = line.progress().listed_as(id);
         let row = run_with_fresh_lives(job, &folder.path, line.progress());
         drop((line, listed));
-        self.record_row(id, job, &folder, row);
+        let index = self.rows().len();
+        self.keep_row(index, id, &folder, row);
+        self.conclude_row(index, id, job, &folder);
     }
 
-    /// Records the row that a job produced, and runs the job's post hooks.
-    fn record_row(&mut self, id: &str, job: &Job, folder: &RunFolder, mut row: Row) {
+    /// Puts a row that has ended at `index` of the results, and stores it, so that it outlasts a kill.
+    fn keep_row(&mut self, index: usize, id: &str, folder: &RunFolder, mut row: Row) {
+        row.features = own_features();
+        // With doubled knobs, the history gets the row once it has their marks.
+        if self.knobs.is_empty() {
+            self.add_to_history(id, &row);
+        }
+        self.run_mut().rows.insert(index, row);
+        self.has_unwritten_rows = true;
+        self.write_if_due(id, folder);
+    }
+
+    /// Doubles the knobs of the row at `index`, reports its failures, and runs its job's post hooks.
+    fn conclude_row(&mut self, index: usize, id: &str, job: &Job, folder: &RunFolder) {
         if let Some(path) = CodePath::named(&job.plan.name)
             .filter(|_| job.plan.work == Work::Path && job.variant.is_empty() && self.shows_rows())
         {
             self.want_growth(path, &protocol_of(job));
         }
-        row.features = own_features();
-        self.run_doubled(id, job, folder, &mut row);
+        let mut row = self.rows()[index].clone();
+        if !self.knobs.is_empty() {
+            self.run_doubled(id, job, folder, &mut row);
+            self.add_to_history(id, &row);
+            self.run_mut().rows[index] = row.clone();
+            self.has_unwritten_rows = true;
+            self.write_if_due(id, folder);
+        }
         match &row.outcome {
             Outcome::Unsafe => {
                 print_violations(id, &row.safety.violations);
@@ -344,13 +367,11 @@ impl Session {
         if row.phases.iter().any(|phase| phase.histograms.is_empty()) {
             self.failed(id, "its numbers are kept, but not all of its histograms, see above");
         }
-        self.run_mut().rows.push(row.clone());
         self.descriptors.insert(job.name.clone(), job.protocol.descriptor());
         // Hooks are given the path of the results.
-        if self.throttle.is_due() || !job.plan.hooks.post.is_empty() {
+        if self.has_unwritten_rows && !job.plan.hooks.post.is_empty() {
             self.write(id, folder);
         }
-        self.add_to_history(id, &row);
         if let Err(error) =
             hooks::after(job, &folder.path, &folder.results_path(), &row, self.options.verbosity)
         {
@@ -460,7 +481,14 @@ impl Session {
         Ok(folder)
     }
 
+    fn write_if_due(&mut self, id: &str, folder: &RunFolder) {
+        if self.has_unwritten_rows && self.throttle.is_due() {
+            self.write(id, folder);
+        }
+    }
+
     fn write(&mut self, id: &str, folder: &RunFolder) {
+        self.has_unwritten_rows = false;
         let begin = Instant::now();
         if let Err(error) = write_results(&folder.results_path(), &self.results) {
             self.failed(id, &error.to_string());

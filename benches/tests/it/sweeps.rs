@@ -1,6 +1,9 @@
 //! Tests rows that differ in a setting: lists in `--set`, and runs that are combined or compared.
 
 use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -24,6 +27,31 @@ costs = { fsync_ns = 2000000, message_ns = 20000 }
 [[scenario]]
 name = "brief"
 phase = [{ kind = "steady", duration_s = 0.2, rate_per_s = 500 }]
+
+[[scenario]]
+name = "hooked"
+hooks = { pre = ['echo "$CONSENSUS_BENCH_ROW" >> rows'] }
+measure = { kind = "exact", replicas = [3], clients = [8], commits = 64, recovery = false }
+
+[[scenario]]
+name = "large"
+payload_bytes = 4096
+measure = { kind = "fixed_work", commands = 20000, limit_s = 600 }
+
+[[scenario]]
+name = "far"
+clients = 2
+network = { delay_ms = 50 }
+measure = { kind = "fixed_work", commands = 16000, limit_s = 3000 }
+
+[[scenario]]
+name = "far_sizes"
+network = { delay_ms = 200 }
+measure = { kind = "scalability", replicas = [3, 5], clients = [1], rounds = 2 }
+
+[[scenario]]
+name = "endless"
+measure = { kind = "exact", replicas = [4], clients = [256], commits = 60000, recovery = false }
 "#;
 const RUN: &str = "run -q --file s.toml --protocol raft-rs --scenario append --set max_inflight_messages=2";
 const SIZE: &str = "max_size_per_msg_bytes";
@@ -74,6 +102,69 @@ fn rows_in_real_time_keep_their_own_histograms() {
     let files: BTreeSet<_> =
         rows.map(|row| row["phases"][0]["histograms"]["response"].as_str().unwrap()).collect();
     assert_eq!(files.len(), 2);
+}
+
+#[test]
+fn hooks_run_for_each_row_and_know_it() {
+    let place = place();
+    place.says("run -q --file s.toml --protocol raft-rs --scenario hooked --set linger_us=1,2");
+    let rows = std::fs::read_to_string(place.path().join("rows")).unwrap();
+    assert_eq!(rows, "hooked/raft-rs/linger_us=1\nhooked/raft-rs/linger_us=2\n");
+}
+
+/// Returns the number before `unit` in the first line of a command, which is then killed.
+fn announced(arguments: &str, unit: &str) -> f64 {
+    let place = place();
+    let mut child = place.command(arguments).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let line = BufReader::new(child.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    let number = line.split_once(unit).and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok());
+    number.unwrap_or_else(|| panic!("{line}"))
+}
+
+#[test]
+fn the_announced_memory_has_the_log_of_each_interleaved_row() {
+    let run = "run --file s.toml --protocol raft-rs --scenario large";
+    // A log holds 82 MB of payloads, which replicas share unless they have sockets between them.
+    for (flags, range) in
+        [("", 80.0..120.0), ("--set linger_us=1,2,3,4", 320.0..480.0), ("--network tcp", 240.0..600.0)]
+    {
+        let megabytes = announced(&format!("{run} {flags}"), " MB of memory");
+        assert!(range.contains(&megabytes), "{flags}: {megabytes}");
+    }
+}
+
+#[test]
+fn the_announced_time_has_the_waiting_for_links_and_timers() {
+    // Two clients send 16,000 commands and one sends 2,000, which take 100 or 150 ms each. Each size is probed with 500 commands of 400 ms.
+    for (flags, range) in
+        [("far", 15.0..19.0), ("far --set linger_us=50000", 22.0..28.0), ("far_sizes", 6.0..9.0)]
+    {
+        let minutes = announced(&format!("run --file s.toml --protocol raft-rs --scenario {flags}"), " min");
+        assert!(range.contains(&minutes), "{flags}: {minutes}");
+    }
+}
+
+#[test]
+fn a_killed_sweep_keeps_the_rows_that_have_ended() {
+    let place = place();
+    // Batches of one command take a hundred times as long.
+    let run = "run -q --file s.toml --protocol tendermint-mac --scenario endless --set largest_batch_commands=256,1";
+    let mut child = place.command(run).stdout(Stdio::null()).spawn().unwrap();
+    let results = loop {
+        let mut folders = std::fs::read_dir(place.home()).into_iter().flatten().flatten();
+        if let Some(text) = folders.find_map(|one| std::fs::read(one.path().join("results.json")).ok()) {
+            break serde_json::from_slice::<Value>(&text).unwrap();
+        }
+        assert!(child.try_wait().unwrap().is_none(), "it ended without results");
+        std::thread::sleep(Duration::from_millis(5));
+    };
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert_eq!(results["results"].as_array().unwrap().len(), 1);
+    let history = place.says("history list");
+    assert!(history.contains("commands=256") && !history.contains("commands=1 "), "{history}");
 }
 
 #[test]

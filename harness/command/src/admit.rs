@@ -28,7 +28,7 @@ pub fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
 pub fn memory_words(admission: &Admission) -> String {
     match admission.needs.memory_bytes {
         ..1e6 => String::new(),
-        bytes => format!(", with at least {} of memory", in_unit(bytes, "bytes")),
+        bytes => format!(", with about {} of memory", in_unit(bytes, "bytes")),
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Instant;
 use hdrhistogram::Histogram;
 use sysinfo::{CpuRefreshKind, MemoryRefreshKind, RefreshKind, System};
 
-use consensus_bench_load::machine::quota::CpuQuota;
+use consensus_bench_load::machine::quota::{CpuQuota, memory_left_bytes};
 pub use consensus_bench_load::machine::{
     CpuTimes, ThreadOwner, ThreadTimes, Threads, keep_to_cores_of, run_delay_ns,
 };
@@ -47,12 +47,13 @@ pub fn describe() -> Machine {
 /// Returns the memory still available to this process, within a container's limit and its own limits (`ulimit -v` and
 /// `-d`).
 pub fn free_memory_bytes() -> u64 {
+    shared_memory_bytes().min(memory_under_rlimits())
+}
+
+/// Returns the memory still available to this process and its children together, within a container's or a service's limit.
+pub fn shared_memory_bytes() -> u64 {
     let parts = RefreshKind::nothing().with_memory(MemoryRefreshKind::nothing().with_ram());
-    let system = System::new_with_specifics(parts);
-    // A cgroup's usage includes the page cache, which can be reclaimed, so only its resident memory is subtracted.
-    let of_group =
-        system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory.saturating_sub(limits.rss));
-    system.available_memory().min(of_group).min(memory_under_rlimits())
+    System::new_with_specifics(parts).available_memory().min(memory_left_bytes().unwrap_or(u64::MAX))
 }
 
 /// Returns the memory that this process can still reserve without using it. Only its own limits (`ulimit -v` and `-d`)

@@ -20,6 +20,8 @@ pub const HEAD: usize = 1;
 pub(super) const SIDES: usize = 2;
 /// The overhead of a process: a fraction of its measured time, and a fixed time to start and exit.
 const OVERHEAD_FRACTION: f64 = 0.3;
+/// The one-way delays for which a block waits beside its load: in its election, its warm-up and the end of each round.
+const DELAYS_PER_BLOCK: f64 = 20.0;
 const START_TIME: Duration = Duration::from_millis(30);
 /// A server takes seconds to start, so it gets longer and fewer blocks, which can't detect small changes.
 const SERVER_START_TIME: Duration = Duration::from_secs(3);
@@ -242,7 +244,8 @@ impl SamplingPlan {
     pub fn estimated_duration(&self, comparisons: &[PairedComparison]) -> Duration {
         let start = if self.has_servers { SERVER_START_TIME } else { START_TIME };
         let block = |one: &PairedComparison| {
-            start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION))
+            let waiting_s = DELAYS_PER_BLOCK * one.cluster.network.delay_ms / 1e3;
+            start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION) + waiting_s)
         };
         comparisons.iter().map(block).sum::<Duration>() * (SIDES * self.policy.screen_pairs) as u32
     }

@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::stored::StoredWork;
@@ -22,7 +22,7 @@ use consensus_bench_load::spin::{SPIN_VARIABLE, spins};
 use consensus_bench_process::child::InteractiveChild;
 use consensus_bench_process::output::say;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::place::{HOSTS, is_server};
+use consensus_bench_run::place::HOSTS;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
@@ -38,47 +38,39 @@ const CONTINUE_LINE: &str = "go";
 /// The interval at which a wait checks for an interrupt.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns whether these jobs of one scenario can be interleaved, which needs several protocols and a load that may
-/// pause. An overload and the phases after it may not pause. A ladder of rates pauses between its probes.
-pub fn can_take_turns(jobs: &[(String, Job)]) -> bool {
-    let may_pause = |Job { protocol, plan, .. }: &Job| match plan.work {
-        // A waiting server is not idle enough to let another server reach its highest rate.
-        Work::Throughput(_) | Work::FixedWork(_) => {
-            !is_server(&**protocol) && plan.hooks.is_empty() && plan.network.base_port.is_none()
-        }
-        _ => plan.can_take_turns(),
-    };
-    // Multiple generators coordinate their sending among themselves.
-    jobs.len() > 1 && jobs.iter().all(|(_, job)| job.plan.placement.generators.is_none() && may_pause(job))
-}
-
-/// Runs the pairs of one scenario interleaved, and returns each row with the index of its pair. A child's failure is
-/// recorded in its row.
-pub fn run_in_turns(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
+/// Runs the jobs of one scenario interleaved. `keep` gets each row with the index of its job as soon as it has ended, while no
+/// load runs. A child's failure is recorded in its row.
+pub fn run_in_turns(
+    jobs: &[(String, Job)],
+    folder: &Path,
+    progress: &Progress,
+    mut keep: impl FnMut(usize, Row),
+) {
     let mut participants: Vec<Participant<'_>> =
         jobs.iter().map(|(_, job)| Participant::start(job, folder)).collect();
     progress.step("starting all clusters");
     participants.iter_mut().for_each(Participant::wait_for_child);
     let seed = participants.first().map_or(0, |participant| participant.job.plan.seed);
     for round in 0.. {
-        if participants.iter().all(|participant| participant.result.is_some()) {
+        if participants
+            .iter()
+            .all(|participant| participant.process.is_none() && participant.result.is_none())
+        {
             break;
         }
         for index in order(participants.len(), round, seed) {
             let participant = &mut participants[index];
-            if participant.result.is_none() {
+            if participant.process.is_some() {
                 progress.step(&format!("{}, round {}", participant.job.name, round + 1));
                 participant.start_turn();
                 // The child also computes its result before the next child's turn.
                 participant.wait_for_child();
             }
+            if let Some(row) = participant.result.take() {
+                keep(index, row);
+            }
         }
     }
-    participants
-        .into_iter()
-        .enumerate()
-        .filter_map(|(place, participant)| Some((place, participant.result?)))
-        .collect()
 }
 
 /// The parent's handle for a child.

@@ -1,6 +1,7 @@
-//! Hooks: the user's commands that run before and after each protocol of a scenario.
+//! Hooks: the user's commands that run before and after each row of a scenario.
 
 mod echo;
+mod time;
 
 use std::path::Path;
 use std::process::{Command, ExitStatus};
@@ -19,6 +20,7 @@ use thiserror::Error;
 
 use crate::job::Job;
 use echo::Echo;
+pub use time::HookTime;
 
 /// Keeps a hook's shell alive at its end, as long as the file `$1` that it then creates. A daemon of another user can only be
 /// recognised while this shell is its parent.
@@ -107,7 +109,8 @@ fn set_environment(process: &mut Command, job: &Job, folder: &Path) {
     process
         .env("CONSENSUS_BENCH_RUN_FOLDER", folder)
         .env("CONSENSUS_BENCH_SCENARIO", &job.plan.name)
-        .env("CONSENSUS_BENCH_PROTOCOL", &job.name);
+        .env("CONSENSUS_BENCH_PROTOCOL", &job.name)
+        .env("CONSENSUS_BENCH_ROW", job.id());
 }
 
 fn run(

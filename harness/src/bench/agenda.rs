@@ -13,6 +13,8 @@ use crate::session::Agenda;
 pub(super) const ANALYSIS_S: f64 = 0.4;
 /// The least number of runs in which Criterion times a workload.
 const MIN_PATH_RUNS: f64 = 18.0;
+/// The response times for which a closed loop waits beside its samples: its check, and the least size of its rounds.
+const RESPONSES_OF_LOOP: f64 = 100.0;
 /// The time in which a protocol's capacity is probed for a rising load.
 const CAPACITY_PROBE_S: f64 = 1.0;
 
@@ -26,12 +28,15 @@ pub(super) fn add_timed(
     for protocol in scenario.suite.all() {
         for id in scenario.timed_ids(protocol, args) {
             let mut seconds = flags.sampling_s(WARM_UP_TIME, MEASUREMENT_TIME) + ANALYSIS_S;
+            let job = job_of(protocol, &scenario.plan, Limits::default());
             if let Some(path) = scenario.timed_path() {
-                let job = job_of(protocol, &scenario.plan, Limits::default());
                 seconds += MIN_PATH_RUNS * agenda.estimator.path_s(&job);
                 if flags.wants_growth(args) {
                     agenda.add_growth(path, protocol);
                 }
+            } else if !job.plan.work.is_virtual() {
+                let estimator = &mut agenda.estimator;
+                seconds += estimator.start_s(&job) + RESPONSES_OF_LOOP * estimator.commit_s(&job, 1);
             }
             agenda.add(id, seconds);
         }

@@ -1,53 +1,30 @@
-//! Runs the protocols of a scenario so that they are comparable and finish quickly: interleaved in real time, and in
-//! parallel on all cores in virtual time.
+//! Runs the rows of a scenario so that they are comparable and finish quickly: interleaved in real time, and in parallel on
+//! all cores in virtual time. Each row is kept as soon as it has ended.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::Duration;
 
 use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_paired::fresh_life::run_with_fresh_lives;
-use consensus_bench_paired::turns::{can_take_turns, run_in_turns};
-use consensus_bench_run::admission::Admission;
+use consensus_bench_paired::turns::run_in_turns;
+use consensus_bench_run::admission::{Admission, Manner, of_each_scenario};
 use consensus_bench_run::job::Job;
 
 use super::Session;
 
-/// The way in which the jobs of one scenario run.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Manner {
-    InTurns,
-    InParallel,
-    OneByOne,
-}
+/// The interval at which rows that there was no time to write get another chance.
+const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 
-impl Manner {
-    pub(super) fn of(jobs: &[(String, Job)]) -> Manner {
-        if can_take_turns(jobs) {
-            Manner::InTurns
-        } else if can_run_in_parallel(jobs) {
-            Manner::InParallel
-        } else {
-            Manner::OneByOne
-        }
-    }
-
-    /// Returns the name of the step in which the jobs run together.
-    pub(super) fn step(self, jobs: &[(String, Job)]) -> String {
-        let scenario = jobs.first().map_or("", |(_, job)| &job.plan.name);
-        let how = if self == Manner::InTurns { "interleaved" } else { "at once" };
-        format!("{scenario}, {} protocols {how}", jobs.len())
-    }
-}
-
-pub(super) fn of_each_scenario(jobs: &[(String, Job)]) -> impl Iterator<Item = &[(String, Job)]> {
-    jobs.chunk_by(|(_, a), (_, b)| a.plan.name == b.plan.name)
-}
-
-pub(super) fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
+/// Returns the name of the step in which the jobs run together.
+pub(super) fn step_of(manner: Manner, jobs: &[(String, Job)]) -> String {
+    let scenario = jobs.first().map_or("", |(_, job)| &job.plan.name);
+    let what = if jobs.iter().all(|(_, job)| job.variant.is_empty()) { "protocols" } else { "rows" };
+    let how = if manner == Manner::InTurns { "interleaved" } else { "at once" };
+    format!("{scenario}, {} {what} {how}", jobs.len())
 }
 
 impl Session {
@@ -62,9 +39,8 @@ impl Session {
         for jobs in of_each_scenario(jobs) {
             match Manner::of(jobs) {
                 _ if self.is_over() => break,
-                manner @ Manner::InTurns => self.run_together(jobs, &manner.step(jobs), run_in_turns),
-                manner @ Manner::InParallel => self.run_together(jobs, &manner.step(jobs), run_in_parallel),
                 Manner::OneByOne => self.run_one_by_one(jobs),
+                manner => self.run_together(jobs, manner, admission.threads),
             }
         }
     }
@@ -77,13 +53,8 @@ impl Session {
         }
     }
 
-    /// Runs the jobs with `run`, which returns the row of each job that ran, with the job's index.
-    fn run_together(
-        &mut self,
-        jobs: &[(String, Job)],
-        step: &str,
-        run: impl FnOnce(&[(String, Job)], &Path, &Progress) -> Vec<(usize, Row)>,
-    ) {
+    /// Runs the jobs at once. Their rows take the order of the jobs, whichever ends first.
+    fn run_together(&mut self, jobs: &[(String, Job)], manner: Manner, threads: usize) {
         let Some((_, first)) = jobs.first() else { return };
         let name = &first.plan.name;
         let folder = match self.folder() {
@@ -91,48 +62,65 @@ impl Session {
             Err(error) => return self.failed(name, &error.to_string()),
         };
         jobs.iter().for_each(|(_, job)| self.record_topologies(job));
-        let line = self.steps.begin(step);
-        let listed = line.progress().listed_as(step);
-        let results = run(jobs, &folder.path, line.progress());
+        let step = step_of(manner, jobs);
+        let line = self.steps.begin(&step);
+        let listed = line.progress().listed_as(&step);
+        let earlier = self.rows().len();
+        let mut places: Vec<usize> = Vec::new();
+        let mut keep = |ended: Option<(usize, Row)>| {
+            let Some((place, row)) = ended else { return self.write_if_due(name, &folder) };
+            let index = places.partition_point(|&other| other < place);
+            places.insert(index, place);
+            self.keep_row(earlier + index, &jobs[place].0, &folder, row);
+        };
+        if manner == Manner::InTurns {
+            run_in_turns(jobs, &folder.path, line.progress(), |place, row| keep(Some((place, row))));
+        } else {
+            run_in_parallel(jobs, threads, &folder.path, line.progress(), keep);
+        }
         drop((line, listed));
-        for (place, result) in results {
+        for (index, place) in places.into_iter().enumerate() {
             let (id, job) = &jobs[place];
-            self.record_row(id, job, &folder, result);
+            self.conclude_row(earlier + index, id, job, &folder);
         }
     }
 }
 
-/// Returns whether the jobs can run in parallel. Virtual time is unaffected by other work, and a simulated life
-/// excludes its run delay. Jobs with hooks expect to run alone.
-fn can_run_in_parallel(jobs: &[(String, Job)]) -> bool {
-    let fits =
-        |job: &Job| (job.plan.work.is_virtual() || job.has_simulated_life()) && job.plan.hooks.is_empty();
-    jobs.len() > 1 && jobs.iter().all(|(_, job)| fits(job))
-}
-
-/// Runs the jobs in parallel, one per core. No further job starts after an interrupt.
-fn run_in_parallel(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
-    let threads = cores().min(jobs.len());
+/// Runs the jobs on this many threads. `keep` gets each row with its job's index, and `None` while no job ends. No further job
+/// starts after an interrupt.
+fn run_in_parallel(
+    jobs: &[(String, Job)],
+    threads: usize,
+    folder: &Path,
+    progress: &Progress,
+    mut keep: impl FnMut(Option<(usize, Row)>),
+) {
     let next = AtomicUsize::new(0);
     let (sender, ended) = channel();
     std::thread::scope(|scope| {
-        for _ in 0..threads {
+        for _ in 0..threads.min(jobs.len()) {
             let sender = sender.clone();
             let next = &next;
             scope.spawn(move || {
-                let take = || (!interrupt::requested()).then(|| next.fetch_add(1, Relaxed));
-                while let Some((place, (_, job))) = take().and_then(|place| Some((place, jobs.get(place)?))) {
+                while !interrupt::requested() {
+                    let place = next.fetch_add(1, Relaxed);
+                    let Some((_, job)) = jobs.get(place) else { break };
                     sender.send((place, run_with_fresh_lives(job, folder, &Progress::default()))).ok();
                 }
             });
         }
         drop(sender);
-        let mut results: Vec<(usize, Row)> = Vec::with_capacity(jobs.len());
-        for result in ended {
-            results.push(result);
-            progress.step(&format!("{} of {} done", results.len(), jobs.len()));
+        let mut done = 0;
+        loop {
+            match ended.recv_timeout(WRITE_INTERVAL) {
+                Ok(result) => {
+                    keep(Some(result));
+                    done += 1;
+                    progress.step(&format!("{done} of {} done", jobs.len()));
+                }
+                Err(RecvTimeoutError::Timeout) => keep(None),
+                Err(RecvTimeoutError::Disconnected) => break,
+            }
         }
-        results.sort_by_key(|(place, _)| *place);
-        results
-    })
+    });
 }

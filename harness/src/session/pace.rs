@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 /// Writing takes at most about 1/`RUN_TO_WRITE_RATIO` of the run's time. A real-time run still writes after every job,
 /// because a job takes seconds and a write takes milliseconds.
 const RUN_TO_WRITE_RATIO: u32 = 10;
+/// The time that writing may take in any run. It is enough for each row of a sweep.
+const ALLOWANCE: Duration = Duration::from_secs(2);
 
 /// The time that a run has spent writing its results.
 pub(super) struct WriteThrottle {
@@ -21,7 +23,7 @@ impl WriteThrottle {
 
     /// Returns whether there is time for another write, assuming that it takes as long as the last one.
     pub(super) fn is_due(&self) -> bool {
-        is_due(self.started.elapsed(), self.written_for, self.last)
+        self.written_for < ALLOWANCE || is_due(self.started.elapsed(), self.written_for, self.last)
     }
 
     pub(super) fn record_write(&mut self, begin: Instant) {

@@ -1,8 +1,10 @@
 //! Plans the steps of a session, so that it can say at its start how long it takes.
 
 use consensus_bench_data::plan::Work;
-use consensus_bench_load::progress::{Step, Steps, Verbosity};
+use consensus_bench_load::progress::{Step, Steps, Verbosity, rounded};
+use consensus_bench_run::admission::{Manner, cores, of_each_scenario};
 use consensus_bench_run::duration::Estimator;
+use consensus_bench_run::hooks::HookTime;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
@@ -10,7 +12,7 @@ use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::{CodePath, protocol_of};
 
 use super::Session;
-use super::compared::{Manner, cores, of_each_scenario};
+use super::compared::step_of;
 use super::growth::GROWTH_STEP;
 use super::profiles::profile_step;
 
@@ -24,6 +26,8 @@ pub(crate) struct Agenda {
     steps: Vec<Step>,
     /// The time for the growth of workloads, which is measured at the end.
     growth_s: f64,
+    /// The longest time of the hooks whose time is not known.
+    unknown_hooks_s: f64,
 }
 
 impl Agenda {
@@ -40,14 +44,17 @@ impl Agenda {
             let manner = Manner::of(jobs);
             let together_s = match manner {
                 Manner::OneByOne => {
-                    let all = jobs.iter().zip(&own).zip(more);
-                    all.for_each(|(((id, _), own_s), more_s)| self.add(id, own_s + more_s));
+                    for (((id, job), own_s), more_s) in jobs.iter().zip(&own).zip(more) {
+                        let hooks = HookTime::of(&job.plan.hooks);
+                        self.unknown_hooks_s += hooks.most_unknown_s;
+                        self.add(id, own_s + more_s + hooks.known_s);
+                    }
                     continue;
                 }
                 Manner::InTurns => sum_s,
                 Manner::InParallel => own.iter().copied().fold(sum_s / cores() as f64, f64::max),
             };
-            self.add(manner.step(jobs), together_s + more.sum::<f64>());
+            self.add(step_of(manner, jobs), together_s + more.sum::<f64>());
         }
     }
 
@@ -92,6 +99,10 @@ impl Session {
         agenda.steps.last_mut().into_iter().for_each(|last| last.seconds += ENDING_S);
         let compared =
             self.baseline.as_ref().map(|baseline| format!("; then it compares with `{}`", baseline.name));
+        let mut more = more.to_string();
+        if agenda.unknown_hooks_s > 0.0 {
+            more += &format!("; its hooks may add up to {}", rounded(agenda.unknown_hooks_s));
+        }
         let steps = Steps::estimated(agenda.steps, self.options.verbosity);
         // The overview's output has to stay short.
         let steps = if self.is_overview() && !self.details { steps.sparse() } else { steps };

@@ -1,5 +1,5 @@
-//! The CPU quota of the container or service that this process runs in, and how often it was exhausted. Linux keeps
-//! both in control groups. Groups are nested, and the limits of all enclosing groups apply.
+//! The quotas of CPU time and memory of the container or service that this process runs in. Linux keeps them in control
+//! groups. Groups are nested, and the limits of all enclosing groups apply.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -23,8 +23,7 @@ pub struct Periods {
 impl CpuQuota {
     /// Returns the quota of this process. It has no limit if the system has no control groups.
     pub fn of_this_process() -> Self {
-        let read = |file| std::fs::read_to_string(Path::new("/proc/self").join(file)).unwrap_or_default();
-        CpuQuota { groups: cgroup_folders(&read("cgroup"), &read("mountinfo")) }
+        CpuQuota { groups: own_groups("cpu") }
     }
 
     /// Returns the number of cores that this process may keep busy, or `None` if there is no limit.
@@ -57,18 +56,28 @@ impl Periods {
     }
 }
 
+/// Returns the memory that the control groups of this process still allow, or `None` if they set no limit.
+pub fn memory_left_bytes() -> Option<u64> {
+    own_groups("memory").iter().filter_map(|group| read_memory_left(group)).min()
+}
+
+fn own_groups(controller: &str) -> Vec<PathBuf> {
+    let read = |file| std::fs::read_to_string(Path::new("/proc/self").join(file)).unwrap_or_default();
+    cgroup_folders(controller, &read("cgroup"), &read("mountinfo"))
+}
+
 /// Returns the folders of the groups that contain a process, given `/proc/PID/cgroup` and `/proc/PID/mountinfo`.
 /// Version 1 has a hierarchy for each kind of limit, version 2 has a single hierarchy, and a system may have both.
-fn cgroup_folders(of_process: &str, mounts: &str) -> Vec<PathBuf> {
+fn cgroup_folders(controller: &str, of_process: &str, mounts: &str) -> Vec<PathBuf> {
     let mut groups = Vec::new();
     for line in of_process.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
         let (Some(kinds), Some(path)) = (fields.next(), fields.next()) else { continue };
-        let is_for_cpu = kinds.split(',').any(|kind| kind == "cpu");
-        if !is_for_cpu && !kinds.is_empty() {
+        let version_1 = kinds.split(',').find(|&kind| kind == controller);
+        if version_1.is_none() && !kinds.is_empty() {
             continue;
         }
-        let Some((root, mounted_on)) = mounts.lines().find_map(|mount| parse_cgroup_mount(mount, is_for_cpu))
+        let Some((root, mounted_on)) = mounts.lines().find_map(|mount| parse_cgroup_mount(mount, version_1))
         else {
             continue;
         };
@@ -82,13 +91,13 @@ fn cgroup_folders(of_process: &str, mounts: &str) -> Vec<PathBuf> {
 }
 
 /// Returns the mounted subtree of the hierarchy and its mount point from a line of `mountinfo`, or `None` for other
-/// file systems.
-fn parse_cgroup_mount(mount: &str, version_1: bool) -> Option<(&str, &str)> {
+/// file systems. `version_1` is the controller of a hierarchy of that version.
+fn parse_cgroup_mount<'a>(mount: &'a str, version_1: Option<&str>) -> Option<(&'a str, &'a str)> {
     let (place, system) = mount.split_once(" - ")?;
     let mut system = system.split(' ');
     let is_it = match (version_1, system.next()?) {
-        (true, "cgroup") => system.nth(1)?.split(',').any(|option| option == "cpu"),
-        (false, "cgroup2") => true,
+        (Some(controller), "cgroup") => system.nth(1)?.split(',').any(|option| option == controller),
+        (None, "cgroup2") => true,
         _ => false,
     };
     let mut place = place.split(' ').skip(3);
@@ -111,11 +120,21 @@ fn read_core_limit(group: &Path) -> Option<f64> {
 
 fn read_periods(group: &Path) -> Option<Periods> {
     let text = std::fs::read_to_string(group.join("cpu.stat")).ok()?;
-    let count = |name: &str| {
-        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
-        value.trim().parse().ok()
-    };
-    Some(Periods { all: count("nr_periods")?, throttled: count("nr_throttled")? })
+    Some(Periods { all: statistic(&text, "nr_periods")?, throttled: statistic(&text, "nr_throttled")? })
+}
+
+/// Returns the memory that a group still allows, or `None` if the group itself has no limit.
+fn read_memory_left(group: &Path) -> Option<u64> {
+    let read = |file: &str| std::fs::read_to_string(group.join(file)).ok();
+    let limit: u64 = read("memory.max").or_else(|| read("memory.limit_in_bytes"))?.trim().parse().ok()?;
+    // A group's usage includes the page cache, which can be reclaimed, so only its anonymous memory is subtracted.
+    let text = read("memory.stat").unwrap_or_default();
+    let used = statistic(&text, "anon").or_else(|| statistic(&text, "total_rss"));
+    Some(limit.saturating_sub(used.unwrap_or(0)))
+}
+
+fn statistic(text: &str, name: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?.trim().parse().ok()
 }
 
 #[cfg(test)]
@@ -172,6 +191,20 @@ pub(crate) mod tests {
         assert_eq!(group.quota().periods()[0].throttled_share(), None);
     }
 
+    #[test]
+    fn memory_is_limited_by_the_own_group_in_both_versions() {
+        let left = |files: &[(&str, &str)]| read_memory_left(FakeGroup::new(files).0.path());
+        assert_eq!(left(&[("memory.max", "900\n"), ("memory.stat", "anon 200\nfile 600\n")]), Some(700));
+        assert_eq!(
+            left(&[("memory.limit_in_bytes", "900\n"), ("memory.stat", "total_rss 300\n")]),
+            Some(600)
+        );
+        assert_eq!(left(&[("memory.max", "max\n")]), None);
+        let mount = "40 36 0:36 / /groups rw - cgroup cgroup rw,memory\n";
+        let groups = cgroup_folders("memory", "4:memory:/service\n1:cpu:/other\n", mount);
+        assert_eq!(groups, ["/groups/service", "/groups"].map(PathBuf::from));
+    }
+
     const HOST: &str = "\
 24 1 8:1 / / rw,relatime - ext4 /dev/sda1 rw
 30 24 0:26 / /sys/fs/cgroup ro - tmpfs tmpfs ro,mode=755
@@ -181,7 +214,7 @@ pub(crate) mod tests {
 ";
 
     fn folder_names(of_process: &str, mounts: &str) -> Vec<String> {
-        cgroup_folders(of_process, mounts).iter().map(|group| group.display().to_string()).collect()
+        cgroup_folders("cpu", of_process, mounts).iter().map(|group| group.display().to_string()).collect()
     }
 
     #[test]

@@ -1,22 +1,23 @@
-//! Estimates how long a job takes on an idle machine. Waiting follows from the plan, and computing from the protocol's
-//! [`Speed`].
+//! Estimates how long a job takes on an idle machine: the times of its plan, its cluster's [`Waiting`], and computing at the
+//! protocol's [`Speed`].
 
 mod speed;
+mod waiting;
 
 use std::collections::BTreeMap;
 
 use consensus_bench_data::plan::{Clock, Episode, Lifespan, Plan, Work};
-use consensus_bench_data::scenario::{ExactPlan, KneeSearch, PhaseKind, StorageConfig, Sweep};
+use consensus_bench_data::scenario::{ExactPlan, FaultTarget, KneeSearch, PhaseKind, StorageConfig, Sweep};
 use protocol_core::Order;
 
 use super::events;
-use super::groups::IDLE_DURATION;
+use super::groups::{IDLE_DURATION, MAX_BUSY_COMMANDS, MAX_BUSY_DURATION};
 use super::life::{LIVES, default_commands};
-use super::real_time::ladder::usual_s;
-use super::real_time::sweep::passes;
+use super::real_time::{fixed_work, ladder, sweep};
 use crate::job::Job;
 use crate::place::is_server;
 use speed::{MANY_CLIENTS, Speed};
+use waiting::{Waiting, measure_flush_s};
 
 /// The time to start, check and stop a cluster: of a library, of gossip with its overlay, and of servers or on other hosts.
 const LIBRARY_CLUSTER_S: f64 = 0.05;
@@ -26,14 +27,18 @@ const SERVER_CLUSTER_S: f64 = 4.0;
 const OWN_HEAP_S: f64 = 0.6;
 /// The share of a stress phase's ramp that runs before the cluster breaks.
 const STRESS_SHARE: f64 = 0.6;
-/// The time of a sweep's cell, as a multiple of its measured rounds. Other rounds size them.
-const SWEEP_FACTOR: f64 = 1.4;
-/// The time of a long life, of fixed work with its second loop, and of a loop with a log, as multiples of a plain closed loop.
+/// The computing time of a long life, of a closed loop in real time, and of one with a log, as multiples of a simulated loop.
 const LIFE_FACTOR: f64 = 2.0;
-const FIXED_WORK_FACTOR: f64 = 1.6;
+const REAL_TIME_FACTOR: f64 = 1.4;
 const LOG_FACTOR: f64 = 1.8;
 /// The time by which a cycle outlasts its plan: the fault's offset, the election and the catch-up.
 const RECOVERY_S: f64 = 0.25;
+/// The response times that a recovery takes on top of that.
+const RESPONSES_PER_RECOVERY: f64 = 4.0;
+/// The response times in which a long life in real time sizes its slices.
+const RESPONSES_BEFORE_LIFE: f64 = 8.0;
+/// The number of clients of a long life in real time.
+const LIFE_CLIENTS: usize = 256;
 /// The share of the faults in which gossip loses an update, and so waits for its timeout.
 const LOSING_SHARE: f64 = 0.4;
 /// The rate at which a state is built, stored and copied, apart from its time on a link, in virtual and in real time.
@@ -51,10 +56,12 @@ const PATH_CLIENTS: usize = 8;
 /// The time of a workload's growth, in runs of a usual workload.
 const RUNS_PER_GROWTH: f64 = 3.0;
 
-/// Estimates durations, and remembers the speed of each protocol.
+/// Estimates durations, and remembers what it has measured.
 #[derive(Default)]
 pub struct Estimator {
+    /// The speeds by protocol, settings and payload.
     speeds: BTreeMap<String, Speed>,
+    flush_s: Option<f64>,
 }
 
 impl Estimator {
@@ -62,14 +69,17 @@ impl Estimator {
     pub fn job_s(&mut self, job: &Job) -> f64 {
         let plan = &job.plan;
         match &plan.work {
-            Work::Load | Work::Latency => cluster_s(job) + phases_s(plan),
-            Work::Resources => 2.0 * cluster_s(job) + phases_s(plan) + OWN_HEAP_S,
-            Work::Throughput(search) => throughput_s(job, search),
-            Work::Scalability(sweep) => sweep_s(job, sweep),
+            Work::Load | Work::Latency => self.load_s(job),
+            Work::Resources => self.load_s(job) + self.start_s(job) + OWN_HEAP_S,
+            Work::Throughput(search) => self.throughput_s(job, search),
+            Work::Scalability(sweep) => self.sweep_s(job, sweep),
             Work::Exact(exact) => self.exact_s(job, exact),
             Work::Groups { counts } => self.groups_s(job, counts),
             Work::LongLife(span) => self.life_s(job, *span),
-            Work::FixedWork(work) => self.fixed_work_s(job, *work),
+            Work::FixedWork(work) => {
+                self.start_s(job)
+                    + fixed_work::usual_s(*work, plan.clients, |clients| self.commit_s(job, clients))
+            }
             Work::Path => self.path_s(job),
             Work::Events { .. } => {
                 let runs =
@@ -89,8 +99,63 @@ impl Estimator {
         RUNS_PER_GROWTH * self.path_s(job)
     }
 
+    /// Returns the seconds in which a cluster in real time is launched, commits its first command, is checked and stops.
+    pub fn start_s(&mut self, job: &Job) -> f64 {
+        cluster_s(job) + self.waiting(job, 1).start_s
+    }
+
+    /// Returns the seconds from one commit to the next in a closed loop in real time.
+    pub fn commit_s(&mut self, job: &Job, clients: usize) -> f64 {
+        let factor = if job.plan.storage == StorageConfig::Wal { LOG_FACTOR } else { 1.0 };
+        let computing_s = REAL_TIME_FACTOR * factor * self.speed(job).commit_s(job.plan.replicas, clients);
+        computing_s + self.waiting(job, clients).commit_s
+    }
+
     fn speed(&mut self, job: &Job) -> Speed {
-        *self.speeds.entry(job.name.clone()).or_insert_with(|| Speed::of(job))
+        let key = format!("{} {:?} {}", job.name, job.settings, job.plan.payload_bytes);
+        *self.speeds.entry(key).or_insert_with(|| Speed::of(job))
+    }
+
+    fn waiting(&mut self, job: &Job, clients: usize) -> Waiting {
+        let has_log = job.plan.storage == StorageConfig::Wal;
+        let flush_s = if has_log { *self.flush_s.get_or_insert_with(measure_flush_s) } else { 0.0 };
+        Waiting::of(job, clients, flush_s)
+    }
+
+    /// Returns the seconds of a cluster with its phases, until the last request is answered or has timed out.
+    fn load_s(&mut self, job: &Job) -> f64 {
+        let plan = &job.plan;
+        let Some(last) = plan.phases.last() else { return self.start_s(job) };
+        let timeout_s = plan.timeout().as_secs_f64();
+        let most_open = ((last.rate_per_s * timeout_s) as usize).min(plan.max_in_flight).max(1);
+        let utilisation = last.rate_per_s * self.commit_s(job, most_open);
+        let backlog_s = (utilisation - 1.0).max(0.0) * last.duration_s;
+        self.start_s(job) + phases_s(plan) + (self.commit_s(job, 1) + backlog_s).min(timeout_s)
+    }
+
+    fn sweep_s(&mut self, job: &Job, plan: &Sweep) -> f64 {
+        let mut seconds = 0.0;
+        for &replicas in &plan.replicas {
+            let sized = job.with_plan(Plan { replicas, ..job.plan.clone() });
+            seconds += sweep::passes(job, plan) as f64 * self.start_s(&sized);
+            for &clients in &plan.clients {
+                seconds += sweep::cell_s(job, plan, clients, self.commit_s(&sized, clients));
+            }
+        }
+        seconds
+    }
+
+    fn throughput_s(&mut self, job: &Job, search: &KneeSearch) -> f64 {
+        let warm_ups = job.plan.phases.iter().filter(|phase| phase.kind == PhaseKind::WarmUp);
+        let fresh_cluster_s = self.start_s(job) + warm_ups.map(|phase| phase.duration_s).sum::<f64>();
+        // Each probe waits for its last answers.
+        let response_s = self.commit_s(job, 1);
+        let search = KneeSearch {
+            probe_s: search.probe_s + response_s,
+            confirm_s: search.confirm_s + response_s,
+            ..*search
+        };
+        self.load_s(job) + ladder::usual_s(&search, fresh_cluster_s)
     }
 
     fn exact_s(&mut self, job: &Job, exact: &ExactPlan) -> f64 {
@@ -98,7 +163,10 @@ impl Estimator {
         let commits = (exact.warm_up_commits + exact.commits) as f64;
         let of_size = |&replicas: &usize| {
             let closed = exact.clients.iter().map(|&clients| commits * speed.commit_s(replicas, clients));
-            let open = exact.rates_per_s.iter().map(|_| commits * speed.commit_s(replicas, 1));
+            let open = exact.rates_per_s.iter().map(|rate_per_s| {
+                commits * speed.commit_s(replicas, 1)
+                    + exact.commits as f64 / rate_per_s * speed.idle_s(replicas)
+            });
             closed.chain(open).map(|cell_s| cell_s + CELL_VIRTUAL_S * speed.idle_s(replicas)).sum::<f64>()
         };
         exact.topologies.len() as f64 * exact.replicas.iter().map(of_size).sum::<f64>()
@@ -106,30 +174,33 @@ impl Estimator {
 
     fn groups_s(&mut self, job: &Job, counts: &[u64]) -> f64 {
         let group_s = COMMITS_PER_GROUP * self.speed(job).commit_s(job.plan.replicas, 1);
+        let Waiting { start_s, commit_s } = self.waiting(job, job.plan.clients);
+        let waiting_s = start_s + (MAX_BUSY_COMMANDS as f64 * commit_s).min(MAX_BUSY_DURATION.as_secs_f64());
         // The largest counts are first tried with fewer groups, and slow protocols are busy for longer.
         counts
             .iter()
-            .map(|&count| 1.25 * IDLE_DURATION.as_secs_f64() + (count as f64 * group_s).min(MAX_GROUPS_S))
+            .map(|&count| {
+                waiting_s + 1.25 * IDLE_DURATION.as_secs_f64() + (count as f64 * group_s).min(MAX_GROUPS_S)
+            })
             .sum()
     }
 
     fn life_s(&mut self, job: &Job, span: Lifespan) -> f64 {
         let commands = span.commands.or(default_commands(job).ok()).unwrap_or(Lifespan::USUAL_COMMANDS);
-        let life_s = (LIFE_FACTOR * self.closed_loop_s(job, commands)).min(span.limit_s);
-        if job.has_simulated_life() { LIVES as f64 * life_s } else { cluster_s(job) + life_s }
+        if job.has_simulated_life() {
+            let commit_s = self.speed(job).commit_s(job.plan.replicas, MANY_CLIENTS);
+            return LIVES as f64 * (LIFE_FACTOR * commands as f64 * commit_s).min(span.limit_s);
+        }
+        let life_s = (commands as f64 * self.commit_s(job, LIFE_CLIENTS)).min(span.limit_s);
+        self.start_s(job) + RESPONSES_BEFORE_LIFE * self.commit_s(job, 1) + life_s
     }
 
-    fn fixed_work_s(&mut self, job: &Job, work: Lifespan) -> f64 {
-        let commands = work.commands.unwrap_or(Lifespan::USUAL_COMMANDS);
-        cluster_s(job) + (FIXED_WORK_FACTOR * self.closed_loop_s(job, commands)).min(work.limit_s)
-    }
-
-    /// Returns the seconds in which many clients commit `commands`.
-    fn closed_loop_s(&mut self, job: &Job, commands: u64) -> f64 {
-        let factor = if job.plan.storage == StorageConfig::Wal { LOG_FACTOR } else { 1.0 };
-        factor
-            * commands as f64
-            * self.speed(job).commit_s(job.plan.replicas, job.plan.clients.max(MANY_CLIENTS))
+    /// Returns the seconds by which a cycle in real time outlasts its plan, because it waits for answers or for an election.
+    fn recovery_s(&mut self, job: &Job, episode: &Episode) -> f64 {
+        let strikes_leader = episode.events.iter().any(|event| event.target == Some(FaultTarget::Leader));
+        let election_s = if strikes_leader { job.timing().election_min.as_secs_f64() } else { 0.0 };
+        let planned_s = episode.cycle_s() - episode.load.before_s - episode.load.after_s;
+        (election_s - planned_s).max(0.0) + RESPONSES_PER_RECOVERY * self.commit_s(job, 1)
     }
 
     fn episode_s(&mut self, job: &Job, episode: &Episode) -> f64 {
@@ -141,7 +212,12 @@ impl Estimator {
                 let may_lose = job.protocol.descriptor().order == Order::Set;
                 let timeout_s = if may_lose { LOSING_SHARE * job.plan.timeout().as_secs_f64() } else { 0.0 };
                 let state_s = state_bytes / REAL_STATE_BYTES_PER_S;
-                cluster_s(job) + cycle_s + state_s + link_s + timeout_s / events::clusters_at_once(job) as f64
+                self.start_s(job)
+                    + cycle_s
+                    + self.recovery_s(job, episode)
+                    + state_s
+                    + link_s
+                    + timeout_s / events::clusters_at_once(job) as f64
             }
             Clock::Virtual { .. } => {
                 let speed = self.speed(job);
@@ -170,17 +246,6 @@ fn phases_s(plan: &Plan) -> f64 {
     plan.phases.iter().map(|phase| share(phase.kind, phase.ramp.is_some()) * phase.duration_s).sum()
 }
 
-fn sweep_s(job: &Job, sweep: &Sweep) -> f64 {
-    let cells_s = sweep.clients.len() as f64 * SWEEP_FACTOR * sweep.rounds as f64 * sweep.round_s;
-    sweep.replicas.len() as f64 * (passes(job, sweep) as f64 * cluster_s(job) + cells_s)
-}
-
-fn throughput_s(job: &Job, search: &KneeSearch) -> f64 {
-    let warm_ups = job.plan.phases.iter().filter(|phase| phase.kind == PhaseKind::WarmUp);
-    let fresh_cluster_s = cluster_s(job) + warm_ups.map(|phase| phase.duration_s).sum::<f64>();
-    cluster_s(job) + phases_s(&job.plan) + usual_s(search, fresh_cluster_s)
-}
-
 #[cfg(test)]
 mod tests {
     use consensus_bench_data::plan::Plans;
@@ -200,7 +265,7 @@ mod tests {
             let seconds = estimator.job_s(&job);
             assert!(seconds.is_finite() && (seconds > 0.0 || job.refusal().is_some()), "{}", plan.name);
             if plan.name == "low_load" {
-                assert_eq!(seconds, 3.5 + LIBRARY_CLUSTER_S);
+                assert!(seconds >= 3.5 + LIBRARY_CLUSTER_S, "{seconds}");
             }
         }
     }

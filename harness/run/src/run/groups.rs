@@ -31,8 +31,8 @@ use crate::safety::{Claims, settle_and_check};
 /// The time for which all groups are measured while idle.
 pub(super) const IDLE_DURATION: Duration = Duration::from_secs(2);
 /// The busy group receives commands until it has had `MAX_BUSY_COMMANDS` of them, or for the time `MAX_BUSY_DURATION`.
-const MAX_BUSY_COMMANDS: usize = 20_000;
-const MAX_BUSY_DURATION: Duration = Duration::from_secs(2);
+pub(super) const MAX_BUSY_COMMANDS: usize = 20_000;
+pub(super) const MAX_BUSY_DURATION: Duration = Duration::from_secs(2);
 /// The number of idle groups that each get a command meanwhile, one after the other.
 const PROBED_IDLE_GROUPS: usize = 200;
 /// The number of groups from which the memory of all groups is estimated.

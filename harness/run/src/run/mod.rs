@@ -10,6 +10,7 @@ pub(crate) mod job;
 pub(crate) mod life;
 mod live;
 pub(crate) mod needs;
+mod pilot;
 mod real_time;
 pub(crate) mod virtual_time;
 

@@ -1,17 +1,23 @@
-//! Estimates the resources that a job needs, before it starts. The estimates are lower bounds: a refused job would not
-//! have fitted, and an admitted job may still need more.
+//! Estimates the resources that a job needs, before it starts: its requests in flight, its logs and its states. The
+//! estimates are rather too low than too high, so an admitted job may still need more.
+
+mod logs;
 
 use std::path::Path;
 
-use consensus_bench_data::machine::{file_system, free_memory_bytes};
-use consensus_bench_data::plan::{Clock, Episode, Plan, Work};
-use consensus_bench_data::scenario::{Phase, StorageConfig, TransportKind};
+use consensus_bench_data::machine::{file_system, reservable_memory_bytes, shared_memory_bytes};
+use consensus_bench_data::plan::{Clock, Episode, Lifespan, Plan, Work};
+use consensus_bench_data::scenario::{ExactPlan, Phase, StorageConfig, Sweep, TransportKind};
+use consensus_bench_data::summary::fixed_commands;
 use consensus_bench_load::quantity::in_unit;
 use protocol_core::open_files;
 use protocol_live::Server;
 
-use super::groups;
+use super::{events, groups, life, pilot};
+use crate::costs::CostModel;
 use crate::job::Job;
+use crate::place::is_server;
+use logs::{Commands, Logs};
 
 /// The highest throughput of any cluster on one machine. Requests above it form a backlog.
 const MAX_COMMITS_PER_S: f64 = 5e6;
@@ -25,6 +31,10 @@ const SIMULATED_COMMIT_S: f64 = 1e-7;
 /// The time to simulate one request on one replica around events, and the memory that the simulation keeps per request.
 const SIMULATED_EVENT_REQUEST_S: f64 = 1.5e-6;
 const BYTES_PER_SIMULATED_REQUEST: f64 = 400.0;
+/// The memory that an open loop in virtual time keeps of each request for its numbers.
+const BYTES_PER_COUNTED_REQUEST: f64 = 8.0;
+/// The time within which the commands of an open loop share a batch.
+const BATCH_S: f64 = 1e-3;
 /// The number of in-memory copies of a state in addition to one per replica. They are in messages and on the way to
 /// logs.
 const COPIES_IN_TRANSIT: f64 = 6.0;
@@ -52,6 +62,22 @@ impl Needs {
         }
     }
 
+    /// Returns the needs of `self` and `other` if their clusters exist at once, and their loads take turns.
+    pub(crate) fn beside(self, other: Needs) -> Needs {
+        Needs {
+            seconds: self.seconds + other.seconds,
+            memory_bytes: self.memory_bytes + other.memory_bytes,
+            disk_bytes: self.disk_bytes + other.disk_bytes,
+        }
+    }
+
+    /// Fails with a message such as "3 GB of memory, but only 2 GB is available" if the needs exceed `memory_bytes`, or the
+    /// room in `folder`.
+    pub(crate) fn check(self, memory_bytes: u64, folder: &Path) -> Result<(), String> {
+        check_fits("memory", self.memory_bytes, Some(memory_bytes))?;
+        check_fits("disk", self.disk_bytes, folder.ancestors().find_map(file_system::free_bytes))
+    }
+
     fn new(seconds: f64, memory_bytes: f64) -> Needs {
         Needs { seconds, memory_bytes, disk_bytes: 0.0 }
     }
@@ -61,48 +87,31 @@ impl Job {
     /// Estimates the job's needs, with logs in `folder`. Returns an error that names the resource if this process has
     /// too little of it. The needs of many groups are estimated by starting a few.
     pub fn needs(&self, folder: &Path) -> Result<Needs, String> {
-        let scenario = &self.plan;
+        let logs = &mut Logs::of(self);
         let parts: Vec<Needs> = match &self.plan.work {
             Work::Groups { counts } => {
                 let memory_bytes = groups::estimate_memory(self, counts.first().copied().unwrap_or(1))?;
                 vec![Needs::new(groups::IDLE_DURATION.as_secs_f64() * counts.len() as f64, memory_bytes)]
             }
             Work::Events { .. } => {
-                self.plan.episodes().iter().map(|episode| episode_needs(scenario, episode)).collect()
+                self.plan.episodes().iter().map(|one| episode_needs(self, one, logs)).collect()
             }
-            // A life's duration depends only on the protocol's speed, so it has no lower bound.
-            Work::LongLife(_) => {
-                vec![Needs::new(0.0, in_flight_bytes(scenario, scenario.replicas as f64, 256.0))]
+            Work::LongLife(span) => {
+                let commands = span.commands.or(life::default_commands(self).ok());
+                vec![closed_needs(self, Lifespan { commands, ..*span }, life::BURST_SIZE as usize, logs)]
             }
-            Work::FixedWork(_) => {
-                vec![Needs::new(
-                    0.0,
-                    in_flight_bytes(scenario, scenario.replicas as f64, scenario.clients as f64),
-                )]
-            }
-            Work::Scalability(sweep) => {
-                let seconds = sweep.rounds as f64 * sweep.round_s;
-                cells(&sweep.replicas, &sweep.clients)
-                    .map(|(replicas, clients)| {
-                        Needs::new(seconds, in_flight_bytes(scenario, replicas, clients))
-                    })
-                    .collect()
-            }
-            Work::Exact(plan) => {
-                let commits = (plan.warm_up_commits + plan.commits) as f64 * plan.topologies.len() as f64;
-                let of_cell = |(replicas, clients): (f64, f64)| {
-                    Needs::new(
-                        commits * replicas * SIMULATED_COMMIT_S,
-                        in_flight_bytes(scenario, replicas, clients),
-                    )
-                };
-                cells(&plan.replicas, &plan.clients).map(of_cell).collect()
-            }
-            _ => scenario.phases.iter().map(|phase| phase_needs(scenario, phase)).collect(),
+            Work::FixedWork(work) => vec![closed_needs(self, *work, self.plan.clients, logs)],
+            Work::Scalability(sweep) => sweep_needs(self, sweep, logs),
+            Work::Exact(plan) => exact_needs(self, plan, logs),
+            _ => vec![load_needs(self, logs)],
         };
         let needs = parts.into_iter().fold(Needs::default(), Needs::then);
-        check_fits("memory", needs.memory_bytes, Some(free_memory_bytes()))?;
-        check_fits("disk", needs.disk_bytes, folder.ancestors().find_map(file_system::free_bytes))?;
+        // A limit of address space applies to each process by itself.
+        let processes = if is_server(&*self.protocol) { self.plan.replicas as u64 } else { 1 };
+        let free = shared_memory_bytes().min(reservable_memory_bytes().saturating_mul(processes));
+        needs
+            .check(free, folder)
+            .map_err(|lack| format!("it needs {lack}: use a smaller size, payload, rate or duration"))?;
         open_files::reserve(self.open_files()).map_err(|error| error.to_string())?;
         Ok(needs)
     }
@@ -128,8 +137,78 @@ impl Job {
     }
 }
 
-fn cells<'a>(replicas: &'a [usize], clients: &'a [usize]) -> impl Iterator<Item = (f64, f64)> + 'a {
-    replicas.iter().flat_map(|&size| clients.iter().map(move |&count| (size as f64, count as f64)))
+/// Returns the needs of one closed loop in real time.
+fn closed_needs(job: &Job, work: Lifespan, clients: usize, logs: &mut Logs) -> Needs {
+    let Plan { replicas, .. } = job.plan;
+    let commit_s = least_commit_s(job, clients);
+    let count = (fixed_commands(work) as f64).min(work.limit_s / commit_s);
+    let kept = logs.bytes(Commands { replicas, count, limit_s: work.limit_s, at_once: clients });
+    // A life chooses its clients by their speed.
+    let seconds = if matches!(job.plan.work, Work::FixedWork(_)) { count * commit_s } else { 0.0 };
+    Needs::new(seconds, kept + in_flight_bytes(&job.plan, replicas as f64, clients as f64))
+}
+
+/// Returns the time from one commit to the next that the links allow a closed loop.
+fn least_commit_s(job: &Job, clients: usize) -> f64 {
+    (pilot::least_response_s(job) / clients.max(1) as f64).max(pilot::transfer_s(&job.plan))
+}
+
+/// Returns the needs of each size, whose cluster serves all numbers of clients.
+fn sweep_needs(job: &Job, sweep: &Sweep, logs: &mut Logs) -> Vec<Needs> {
+    let limit_s = (sweep.rounds * sweep.clients.len()) as f64 * sweep.round_s;
+    let clients = sweep.clients.iter().copied().max().unwrap_or(1);
+    let count = limit_s * MAX_COMMITS_PER_S.min(1.0 / least_commit_s(job, clients));
+    let of_size = |&replicas: &usize| {
+        let kept = logs.bytes(Commands { replicas, count, limit_s, at_once: clients });
+        Needs::new(limit_s, kept + in_flight_bytes(&job.plan, replicas as f64, clients as f64))
+    };
+    sweep.replicas.iter().map(of_size).collect()
+}
+
+/// Returns the needs of each closed and each open loop, which all have a cluster of their own.
+fn exact_needs(job: &Job, exact: &ExactPlan, logs: &mut Logs) -> Vec<Needs> {
+    let plan = &job.plan;
+    let count = (exact.warm_up_commits + exact.commits) as f64;
+    // Costs that can't be read fail the run, which reports the reason.
+    let request_s = CostModel::of_pair(job, exact).map_or(0.0, |model| model.costs.request_ns / 1e9);
+    let mut parts = Vec::new();
+    for &replicas in &exact.replicas {
+        let seconds = count * (exact.topologies.len() * replicas) as f64 * SIMULATED_COMMIT_S;
+        let commands = Commands { replicas, count, limit_s: f64::INFINITY, at_once: 1 };
+        for &clients in &exact.clients {
+            let kept = logs.bytes(Commands { at_once: clients, ..commands });
+            parts.push(Needs::new(seconds, kept + in_flight_bytes(plan, replicas as f64, clients as f64)));
+        }
+        for &rate_per_s in &exact.rates_per_s {
+            let served = (1.0 / (rate_per_s * request_s)).min(1.0);
+            let backlog = (count * (1.0 - served)).min(rate_per_s * plan.timeout().as_secs_f64());
+            let kept =
+                logs.bytes(Commands { count: count * served, at_once: batch_of(rate_per_s), ..commands });
+            let own = in_flight_bytes(plan, 1.0, backlog) + count * BYTES_PER_COUNTED_REQUEST;
+            parts.push(Needs::new(seconds, kept + own));
+        }
+    }
+    parts
+}
+
+/// Returns the needs of the phases, which share a cluster, and of a search for the highest rate.
+fn load_needs(job: &Job, logs: &mut Logs) -> Needs {
+    let plan = &job.plan;
+    let mean_rate = |phase: &Phase| phase.rate_per_s.midpoint(phase.last_rate_per_s()).min(MAX_COMMITS_PER_S);
+    let mut limit_s: f64 = plan.phases.iter().map(|phase| phase.duration_s).sum();
+    let mut count: f64 = plan.phases.iter().map(|phase| mean_rate(phase) * phase.duration_s).sum();
+    if let Work::Throughput(search) = &plan.work {
+        limit_s = limit_s.max(search.confirm_s);
+        count = count.max(search.highest_per_s * search.confirm_s);
+    }
+    let at_once = batch_of(count / limit_s);
+    let kept = logs.bytes(Commands { replicas: plan.replicas, count, limit_s, at_once });
+    let phases = plan.phases.iter().map(|phase| phase_needs(job, phase));
+    phases.fold(Needs::default(), Needs::then).beside(Needs::new(0.0, kept))
+}
+
+fn batch_of(rate_per_s: f64) -> usize {
+    ((rate_per_s * BATCH_S) as usize).max(1)
 }
 
 /// Returns the memory of `requests` requests in flight in a cluster. Replicas in one process may share a payload.
@@ -140,26 +219,37 @@ fn in_flight_bytes(plan: &Plan, replicas: f64, requests: f64) -> f64 {
 /// Returns the memory of the requests that queue up until they time out.
 fn backlog_bytes(plan: &Plan, rate_per_s: f64, seconds: f64) -> f64 {
     let most_per_s = MAX_COMMITS_PER_S.min(MAX_BYTES_PER_S / plan.payload_bytes as f64);
+    let most_per_s = most_per_s.min(1.0 / pilot::transfer_s(plan));
     let piled_up = (rate_per_s - most_per_s) * seconds.min(plan.timeout().as_secs_f64());
     in_flight_bytes(plan, 1.0, piled_up.clamp(1.0, plan.max_in_flight.max(1) as f64))
 }
 
-fn phase_needs(plan: &Plan, phase: &Phase) -> Needs {
+fn phase_needs(job: &Job, phase: &Phase) -> Needs {
+    let plan = &job.plan;
     // The safety check keeps a bit for each command on each replica.
     let ids = phase.rate_per_s.min(MAX_COMMITS_PER_S) * phase.duration_s * plan.replicas as f64 / 8.0;
-    Needs::new(phase.duration_s, backlog_bytes(plan, phase.rate_per_s, phase.duration_s) + ids)
+    let on_links = phase.rate_per_s * pilot::least_response_s(job).min(phase.duration_s);
+    let on_links = in_flight_bytes(plan, 1.0, on_links.min(plan.max_in_flight as f64));
+    Needs::new(phase.duration_s, backlog_bytes(plan, phase.rate_per_s, phase.duration_s).max(on_links) + ids)
 }
 
-fn episode_needs(plan: &Plan, episode: &Episode) -> Needs {
+fn episode_needs(job: &Job, episode: &Episode, logs: &mut Logs) -> Needs {
+    let plan = &job.plan;
     let replicas = episode.replicas() as f64;
     let rate_per_s = episode.load.rate_per_s;
     let state = episode.state_bytes().unwrap_or(0) as f64;
     let seconds = episode.cycle_s() * episode.repeats as f64;
-    let copies = state * (replicas + COPIES_IN_TRANSIT);
+    let commands = Commands {
+        replicas: episode.replicas(),
+        count: rate_per_s * episode.cycle_s(),
+        limit_s: if plan.work.is_virtual() { f64::INFINITY } else { episode.cycle_s() },
+        at_once: batch_of(rate_per_s),
+    };
+    let held = state * (replicas + COPIES_IN_TRANSIT) + logs.bytes(commands);
     match episode.load.clock {
         Clock::Real => Needs {
             seconds,
-            memory_bytes: copies
+            memory_bytes: held * events::clusters_at_once(job).min(episode.repeats) as f64
                 + backlog_bytes(plan, rate_per_s, seconds)
                 + rate_per_s * seconds * BYTES_PER_TRACED_REQUEST,
             disk_bytes: state * replicas * COPIES_ON_DISK,
@@ -167,10 +257,7 @@ fn episode_needs(plan: &Plan, episode: &Episode) -> Needs {
         Clock::Virtual { .. } => {
             let requests = in_flight_bytes(plan, 1.0, rate_per_s * episode.load.before_s);
             let traced = rate_per_s * episode.cycle_s() * BYTES_PER_SIMULATED_REQUEST;
-            Needs::new(
-                rate_per_s * seconds * replicas * SIMULATED_EVENT_REQUEST_S,
-                copies + requests + traced,
-            )
+            Needs::new(rate_per_s * seconds * replicas * SIMULATED_EVENT_REQUEST_S, held + requests + traced)
         }
     }
 }
@@ -178,9 +265,7 @@ fn episode_needs(plan: &Plan, episode: &Episode) -> Needs {
 fn check_fits(what: &str, needed: f64, free: Option<u64>) -> Result<(), String> {
     let Some(free) = free.filter(|&free| (free as f64) < needed) else { return Ok(()) };
     let [needed, free] = [needed, free as f64].map(|bytes| in_unit(bytes, "bytes"));
-    Err(format!(
-        "it needs {needed} of {what}, but only {free} is available to this process: use a smaller size, payload or rate"
-    ))
+    Err(format!("{needed} of {what}, but only {free} is available to this process"))
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
 //! A protocol's speed on this machine, from a few milliseconds in virtual time. It is used for estimates, and is not reported.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use consensus_bench_load::machine::OwnClock;
 use protocol_core::Family;
 
+use super::super::pilot::{self, commit};
 use super::super::virtual_time::VirtualClients;
-use super::super::{RunError, isolated, simulation_spec, stoppable};
+use super::super::{RunError, simulation_spec};
 use crate::job::Job;
 use crate::place::{is_program, is_server};
 
@@ -16,10 +16,6 @@ pub(super) const MANY_CLIENTS: usize = 64;
 /// Each load runs this often, for this much CPU time. The fastest run counts.
 const RUNS: usize = 3;
 const RUN_NS: u64 = 2_000_000;
-/// The time after which a protocol gets the usual speed instead.
-const TIME_LIMIT: Duration = Duration::from_secs(2);
-/// The clients' timeout. Gossip may miss a replica, and then no answer would ever come.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The CPU time of a protocol's smallest cluster, in seconds.
 #[derive(Clone, Copy, Debug)]
@@ -45,14 +41,7 @@ impl Speed {
         if is_server(&*job.protocol) || is_program(&*job.protocol) {
             return Speed::PROCESSES;
         }
-        let measure = || {
-            stoppable(Some(Instant::now() + TIME_LIMIT), || isolated(&*job.protocol, || Speed::measure(job)))
-        };
-        // An adapter that fails or panics here does so again in the run, which reports it.
-        match catch_unwind(AssertUnwindSafe(measure)) {
-            Ok(Ok(Ok(speed))) => speed,
-            _ => Speed::LIBRARY,
-        }
+        pilot::run(job, pilot::TIME_LIMIT, || Speed::measure(job)).unwrap_or(Speed::LIBRARY)
     }
 
     fn measure(job: &Job) -> Result<Speed, RunError> {
@@ -107,10 +96,4 @@ fn time_per_commit(clients: &mut VirtualClients, at_once: usize) -> Result<f64, 
         rounds += 1;
     }
     Ok(spent_ns as f64 / 1e9 / commands as f64)
-}
-
-fn commit(clients: &mut VirtualClients, commands: usize) -> Result<(), RunError> {
-    let now = clients.now();
-    (0..commands).for_each(|_| clients.send(now, now + CLIENT_TIMEOUT));
-    clients.drain().map(drop)
 }

@@ -16,7 +16,7 @@ use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::{Record, Row};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use protocol_core::Role;
+use protocol_core::{Descriptor, Role, Tunable};
 
 pub use numbers::{Life, Pause};
 pub use virtual_time::simulated_life;
@@ -28,7 +28,7 @@ pub(super) const LIVES: usize = 3;
 /// A life lasts for this many compaction intervals.
 const COMPACTIONS: f64 = 3.5;
 /// The size of the bursts in which commands arrive, and so the largest batch.
-const BURST_SIZE: u64 = 64;
+pub(super) const BURST_SIZE: u64 = 64;
 
 /// Returns the number of commands in a life that covers three compactions of the job's protocol.
 pub(super) fn default_commands(job: &Job) -> Result<u64, RunError> {
@@ -39,6 +39,15 @@ pub(super) fn default_commands(job: &Job) -> Result<u64, RunError> {
             settings.get(tunable) * if tunable.name.ends_with("_batches") { BURST_SIZE as f64 } else { 1.0 }
         });
     Ok(Lifespan::USUAL_COMMANDS.max((COMPACTIONS * intervals.fold(0.0, f64::max)) as u64))
+}
+
+/// Returns the tunables that limit the length of a protocol's log.
+pub(super) fn log_limits(descriptor: &Descriptor) -> impl Iterator<Item = &Tunable> {
+    // Some intervals have no role, because schedules draw other values for a tunable that has one.
+    descriptor.tunables.iter().filter(|tunable| {
+        tunable.role == Role::SnapshotInterval
+            || ["snapshot_interval_entries", "kept_entries"].contains(&tunable.name)
+    })
 }
 
 /// Runs the job's life and fills the result. `live` runs one life in virtual time, and profiles the given slice.
@@ -68,12 +77,8 @@ pub(super) fn run(
     }
     result.metrics = life.metrics();
     let settings = job.checked_settings()?;
-    // Some intervals have no role, because schedules draw other values for a tunable that has one.
-    let limits = job.protocol.descriptor().tunables.iter().filter(|tunable| {
-        tunable.role == Role::SnapshotInterval
-            || ["snapshot_interval_entries", "kept_entries"].contains(&tunable.name)
-    });
-    let largest = limits.max_by(|a, b| settings.get(a).total_cmp(&settings.get(b)));
+    let descriptor = job.protocol.descriptor();
+    let largest = log_limits(&descriptor).max_by(|a, b| settings.get(a).total_cmp(&settings.get(b)));
     record.compacted_by = largest.map(|tunable| format!("{}={}", tunable.name, settings.get(tunable)));
     if life.commands() < commands && !interrupt::requested() {
         record.life_planned = Some(commands);

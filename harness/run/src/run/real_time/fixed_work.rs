@@ -33,6 +33,16 @@ const COMMANDS_PER_CLIENT_AND_TURN: u64 = 12;
 const FEWER_CLIENTS_DIVISOR: u64 = 8;
 const WARM_UP_COMMANDS_PER_CLIENT: u64 = 4;
 
+/// Returns the seconds of the work, if a commit takes `commit_s` with a number of clients.
+pub(in crate::run) fn usual_s(work: Lifespan, clients: usize, mut commit_s: impl FnMut(usize) -> f64) -> f64 {
+    let fewer = fewer_clients(clients);
+    let [usual_s, with_fewer_s] = [commit_s(clients), commit_s(fewer)];
+    let commands = fixed_commands(work).min((work.limit_s / usual_s) as u64);
+    let warm_up = WARM_UP_COMMANDS_PER_CLIENT * clients as u64;
+    (warm_up + commands.max(ROUNDS * clients as u64)) as f64 * usual_s
+        + (commands / FEWER_CLIENTS_DIVISOR).max(ROUNDS * fewer as u64) as f64 * with_fewer_s
+}
+
 /// The turns of one round.
 type Round = Vec<MeasuredRound>;
 

@@ -23,6 +23,8 @@ use crate::run::core_use::CoreUse;
 /// The commands per client, and the minimum total, of the round that estimates a combination's speed.
 const PROBE_COMMANDS_PER_CLIENT: u64 = 10;
 const MIN_PROBE_COMMANDS: u64 = 500;
+/// The fewest commands per client in a measured round.
+const MIN_COMMANDS_PER_CLIENT: u64 = 2;
 
 /// The number of passes through all combinations over which a combination's rounds are spread, if clusters start
 /// quickly and each pass gets two rounds. This is done because a shared machine's speed changes within seconds.
@@ -86,8 +88,18 @@ pub(crate) fn passes(job: &Job, sweep: &Sweep) -> usize {
     if is_quick { PASSES.min(sweep.rounds.div_ceil(2)) } else { 1 }
 }
 
+/// Returns the seconds of a combination in all passes, if a commit takes `commit_s`.
+pub(in crate::run) fn cell_s(job: &Job, sweep: &Sweep, clients: usize, commit_s: f64) -> f64 {
+    let round_s = sweep.round_s.max((MIN_COMMANDS_PER_CLIENT * clients as u64) as f64 * commit_s);
+    (passes(job, sweep) as u64 * probe_commands(clients)) as f64 * commit_s + sweep.rounds as f64 * round_s
+}
+
+fn probe_commands(clients: usize) -> u64 {
+    (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS)
+}
+
 /// Returns the shape of a round that takes about the sweep's round time.
 fn shape_of_round(closed: &ClosedStage, clients: usize, sweep: &Sweep) -> Result<BlockShape, RunError> {
-    let probe = (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS);
-    BlockShape::round(clients, probe).sized_to(closed, Duration::from_secs_f64(sweep.round_s), 2)
+    let length = Duration::from_secs_f64(sweep.round_s);
+    BlockShape::round(clients, probe_commands(clients)).sized_to(closed, length, MIN_COMMANDS_PER_CLIENT)
 }

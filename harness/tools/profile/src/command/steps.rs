@@ -11,6 +11,8 @@ use crate::is_simulated;
 
 /// The time of a profile in real time beside its samples: the warm-up, the symbols, the causes and the sensitivity.
 const AROUND_REAL_S: f64 = 5.0;
+/// The response times that its rounds wait for beside that.
+const RESPONSES_AROUND_REAL: f64 = 100.0;
 /// The time of a profile in virtual time beside its samples.
 const AROUND_SIMULATED_S: f64 = 0.6;
 /// The further runs that time a scenario and count its events. A short workload also needs them for enough samples.
@@ -27,7 +29,10 @@ impl MakeProfile {
                 let runs = if job.plan.work == Work::Path { WORKLOAD_RUNS } else { SCENARIO_RUNS };
                 sampled_s + AROUND_SIMULATED_S + runs * estimator.job_s(job)
             }
-            false => sampled_s + AROUND_REAL_S,
+            false => {
+                let waiting_s = RESPONSES_AROUND_REAL * estimator.commit_s(job, 1);
+                sampled_s + AROUND_REAL_S + estimator.start_s(job) + waiting_s
+            }
         };
         let profiles: Vec<_> = jobs.iter().map(|job| Step::new(profile_step(job), profile(job))).collect();
         let growth = self.growing_paths(jobs).into_iter().filter(|_| !self.allocations);

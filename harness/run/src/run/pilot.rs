@@ -1,0 +1,66 @@
+//! Pilots: short simulations of a job's cluster, from which its time and memory are estimated. Their numbers are not
+//! reported.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::StorageConfig;
+use protocol_core::SimulationSpec;
+
+use super::virtual_time::VirtualClients;
+use super::{RunError, isolated, stoppable};
+use crate::job::Job;
+use crate::place::{is_program, is_server};
+
+/// The time after which a pilot is given up.
+pub(super) const TIME_LIMIT: Duration = Duration::from_secs(2);
+/// The clients' timeout. Gossip may miss a replica, and then no answer would ever come.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Job {
+    /// Returns a simulated cluster with the size, links, storage and timing that a plan has in real time.
+    pub fn twin_spec(&self, plan: &Plan, seed: u64) -> Result<SimulationSpec, RunError> {
+        let (settings, timing) = self.settings_in_force(plan.replicas, plan.timing())?;
+        Ok(SimulationSpec {
+            timing,
+            settings,
+            durable: plan.storage == StorageConfig::Wal,
+            links: vec![vec![plan.network_spec().link; plan.replicas]; plan.replicas],
+            ..SimulationSpec::uniform(plan.replicas, Duration::ZERO, seed)
+        })
+    }
+}
+
+/// Runs the simulations of `work`. Returns `None` if the protocol is not a library in this process, or if they fail or exceed
+/// `limit`.
+pub(super) fn run<T: Send>(
+    job: &Job,
+    limit: Duration,
+    work: impl FnOnce() -> Result<T, RunError> + Send,
+) -> Option<T> {
+    if is_server(&*job.protocol) || is_program(&*job.protocol) {
+        return None;
+    }
+    let limited = || stoppable(Some(Instant::now() + limit), || isolated(&*job.protocol, work));
+    // An adapter that fails or panics here does so again in the run, which reports it.
+    catch_unwind(AssertUnwindSafe(limited)).ok()?.ok()?.ok()
+}
+
+/// Sends this many commands at once, and waits until all have ended.
+pub(super) fn commit(clients: &mut VirtualClients, commands: usize) -> Result<(), RunError> {
+    let now = clients.now();
+    (0..commands).for_each(|_| clients.send(now, now + CLIENT_TIMEOUT));
+    clients.drain().map(drop)
+}
+
+/// Returns the seconds for which a commit waits for the plan's links at least.
+pub(super) fn least_response_s(job: &Job) -> f64 {
+    (job.protocol.descriptor().floors)(job.plan.replicas).delays * job.plan.network.delay_ms / 1e3
+}
+
+/// Returns the seconds for which a command's payload occupies a link.
+pub(super) fn transfer_s(plan: &Plan) -> f64 {
+    let bandwidth = plan.network.bandwidth_bytes_per_s.filter(|_| plan.replicas > 1);
+    bandwidth.map_or(0.0, |bytes_per_s| plan.payload_bytes as f64 / bytes_per_s)
+}
