@@ -256,7 +256,7 @@ fn settings_that_miss_the_latency_target_are_always_replaced() {
         text.contains("the current settings miss p99<0.001ms: p99 is ") && tuning.best.is_none(),
         "{text}"
     );
-    assert!(text.contains("Keeping current settings: the best candidates also miss p99<0.001ms"), "{text}");
+    assert!(text.contains("p99<0.001ms is missed: ") && !text.contains("Keep"), "{text}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests `tune` on the command line: results are written, applied and remembered, and errors take one line.
 
-use crate::place::Place;
+use crate::place::{Place, text};
 
 /// A scenario for a pipeline that is far too narrow for its links. It uses virtual time, so it runs quickly.
 const SCENARIO: &str = r#"
@@ -177,12 +177,42 @@ fn adapt_says_if_it_had_too_few_intervals_or_requests() {
     let place = place_of_the_guide();
     let tune =
         "tune raft-rs --file s.toml --scenario simulated --adapt --target p99<20ms --tunable linger_us";
-    let text = place.says(&format!("{tune} --intervals 9")).replace("\n ", "");
+    let text = text(&place.run(&format!("{tune} --intervals 9")).stdout).replace("\n ", "");
     assert!(text.contains("more `--intervals`") && !text.contains("Keep the defaults"), "{text}");
-    let text = place.says(&format!("{tune} --rate 0.01"));
-    assert!(text.contains("fewer than 20 requests") && !text.contains("NaN"), "{text}");
+    let output = place.run(&format!("{tune} --rate 0.01"));
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("was not judged") && !text.contains("NaN") && !text.contains("Keep"), "{text}");
+    assert_eq!(output.status.code(), Some(4));
     let chart = text.lines().find(|line| line.starts_with(" p99, defaults")).unwrap();
     assert!(chart.chars().filter(|mark| ('▁'..='█').contains(mark)).count() < 10, "{text}");
+}
+
+#[test]
+fn a_target_that_is_not_met_is_no_success_in_any_format() {
+    let place = place_of_the_guide();
+    let tune = "tune raft-rs --file s.toml --scenario simulated --goal min-p99 --tunable batch_append_flag --blocks 4";
+    for (flags, verdict, words, code) in [
+        ("--rate 500 --target p99<1s", "met", "Keeping current", 0),
+        ("--rate 500 --target p99<1ms", "missed", "p99<1ms is missed", 3),
+        // The leader serves 10,000 requests/s, and a short block ends before the backlog shows.
+        ("--rate 11000 --target p99<500ms", "unreachable", "overloaded", 2),
+    ] {
+        let [told, json] =
+            ["text", "json"].map(|format| place.run(&format!("{tune} {flags} --format {format}")));
+        assert_eq!([told.status.code(), json.status.code()], [Some(code); 2], "{flags}");
+        let told = text(&told.stdout);
+        assert!(told.contains(words) && told.contains("Keep") == (code == 0), "{told}");
+        let json: serde_json::Value = serde_json::from_slice(&json.stdout).unwrap();
+        assert!(json["target_verdict"] == verdict && json["unmet"].is_null() == (code == 0), "{json}");
+    }
+}
+
+#[test]
+fn a_load_that_exceeds_the_memory_is_refused_with_its_size() {
+    let tune = "tune raft-rs --file s.toml --scenario simulated --target p99<20ms --rate 1000000";
+    let error =
+        place_of_the_guide().refuses(&format!("{tune} --adapt --interval-duration 10m --intervals 10000"), 2);
+    assert!(error.contains("it needs ") && error.contains("B of memory"), "{error}");
 }
 
 #[test]

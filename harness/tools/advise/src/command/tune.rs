@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::trial::{Goal, LoadKind, Trial};
 use crate::tune::{
-    LiveOptions, SearchClock, TuneError, TuneOptions, Tuning, adapt, conditions, rates_of_phases, simulated,
-    this_program, tune,
+    LiveOptions, SearchClock, TargetVerdict, TuneError, TuneOptions, Tuning, adapt, adaptation_s, conditions,
+    job_of_adaptation, longest_time, rates_of_phases, simulated, this_program, tune,
 };
 use clap::Args;
 use consensus_bench_data::machine;
@@ -15,18 +15,15 @@ use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Step, Steps, Verbosity};
 use consensus_bench_model::calibration::{self, CalibrationError, check_costs};
-use consensus_bench_process::exit::{EXIT_OK, EXIT_USAGE, unless_interrupted};
+use consensus_bench_process::exit::{EXIT_OK, unless_interrupted};
 use consensus_bench_process::output::{note, report_error, say};
 use consensus_bench_run::settle::resize::speed_up;
 use consensus_bench_run::suite::Suite;
 
-use consensus_bench_command::admit::single_job;
+use consensus_bench_command::admit::{admit, single_job};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::overrides::{ClusterOverrides, Overrides, parse_speed};
 use consensus_bench_command::{Format, Source, help, settings, store, values};
-
-/// The runs with which `--adapt` compares: the defaults and two fixed values.
-const USUAL_FIXED_RUNS: usize = 3;
 
 /// The usual number of intervals in a phase. A constant load counts as two phases.
 const INTERVALS_OF_PHASE: usize = 30;
@@ -117,6 +114,7 @@ impl Tune {
             return self.run_adaptive(&trial);
         }
         let options = self.options();
+        admit(vec![trial.job_of_block(options.block)])?;
         // Report an unusable output file before the search rather than after it.
         self.output.as_deref().map(settings::kept).transpose()?;
         let calibration = load_calibration()?;
@@ -131,7 +129,7 @@ impl Tune {
             Some(history) => history.known_trials(&conditions)?,
             None => Vec::new(),
         };
-        let line = Steps::limited(&trial.job.id(), self.budget)
+        let line = Steps::limited(&trial.job.id(), longest_time(&trial, &options))
             .announced_if_long("the search")
             .begin(&trial.job.id());
         let mut tried = 0;
@@ -151,7 +149,7 @@ impl Tune {
             report_error(format_args!("these trials were not saved for later tunings: {error}"));
         }
         self.print_and_save(&tuning, &trial)?;
-        Ok(EXIT_OK)
+        Ok(tuning.target_verdict.map_or(EXIT_OK, TargetVerdict::exit_code))
     }
 
     fn open_history(&self) -> Result<History, Failure> {
@@ -242,13 +240,12 @@ impl Tune {
                 .map_or(INTERVALS_OF_PHASE * rates.len().max(2), |intervals| intervals as usize),
             interval_s: self.interval_duration.as_secs_f64(),
         };
+        let job = job_of_adaptation(trial, &options, &rates);
+        admit(vec![job.clone()])?;
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose the run: {error}");
         }
-        let run_s = if trial.is_virtual() { 0.0 } else { options.intervals as f64 * options.interval_s };
-        let live = trial.job.protocol.descriptor().tunables.iter().filter(|tunable| tunable.live).count();
-        let runs = USUAL_FIXED_RUNS + if options.tunable.is_some() { 1 } else { live };
-        let step = Step::new(trial.job.id(), runs as f64 * run_s);
+        let step = Step::new(trial.job.id(), adaptation_s(&job, &options));
         let line =
             Steps::estimated(vec![step], Verbosity::Normal).announced_if_long("tune").begin(&trial.job.id());
         let adaptation = adapt(trial, &options, &rates, &|run| line.set_message(run))?;
@@ -257,7 +254,7 @@ impl Tune {
             Format::Json => say!("{}", serde_json::to_string_pretty(&adaptation)?),
             Format::Text => say!("{}", adaptation.to_string().trim_end()),
         }
-        Ok(unless_interrupted(if adaptation.is_unreachable() { EXIT_USAGE } else { EXIT_OK }))
+        Ok(unless_interrupted(adaptation.verdict().exit_code()))
     }
 
     fn options(&self) -> TuneOptions {

@@ -20,6 +20,7 @@
 mod advised;
 mod block;
 mod blocks;
+mod needs;
 mod reasons;
 mod side_by_side;
 mod target;

@@ -2,7 +2,7 @@
 //! they were measured. A simulated result is only an estimate, and has to be confirmed in real time.
 
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{ExactPlan, StorageConfig};
+use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::RunError;
 use consensus_bench_stats::Spread;
@@ -100,16 +100,12 @@ impl TwinCosts {
     pub fn spec(&self, job: &Job, seed: u64) -> Result<SimulationSpec, RunError> {
         let scenario = &self.scenario;
         let replicas = scenario.replicas;
-        let (settings, timing) = job.settings_in_force(replicas, scenario.timing())?;
         let mut link = scenario.network_spec().link;
         let mut spec = SimulationSpec {
-            timing,
-            settings,
-            durable: scenario.storage == StorageConfig::Wal,
             costs: NOMINAL.into(),
             // There is one core, because a host's runtime has one thread.
             cores: Some(SharedCores { count: 1, resume_ns: 0 }),
-            ..SimulationSpec::uniform(replicas, link.delay, seed)
+            ..job.twin_spec(scenario, seed)?
         };
         if let Some(calibration) = &self.calibration {
             let model = calibration.model(&job.name)?;

@@ -14,6 +14,8 @@ use crate::trial::{SettingValues, SideBySide, Trial, TrialLength, TrialVerdict, 
 /// The number of rounds in which finalists are compared. `CONFIRM_ROUNDS` is the range for confirming the best one.
 const SCREEN_ROUNDS: usize = 6;
 const CONFIRM_ROUNDS: (usize, usize) = (8, 24);
+/// The number of blocks that run whatever the time.
+pub(super) const MIN_BLOCKS: usize = 2 * (SCREEN_ROUNDS + CONFIRM_ROUNDS.0);
 
 /// The shares of the confirmation time by which comparing the finalists, and then testing each change, must be
 /// finished.

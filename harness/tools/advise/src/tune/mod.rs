@@ -15,6 +15,7 @@ mod live_run;
 mod search;
 mod space;
 mod text;
+mod verdict;
 
 #[cfg(test)]
 mod tests;
@@ -32,11 +33,12 @@ use crate::trial::{Goal, P99Target, Sample, SettingValues, Trial, TrialError, Tr
 use consensus_bench_model::calibration::Calibration;
 
 pub use adapt::live;
-pub(crate) use adapt::{adapt, rates_of_phases};
+pub(crate) use adapt::{adapt, adaptation_s, job_of_adaptation, rates_of_phases};
 pub use conditions::{conditions, this_program};
 pub use live_run::{LiveOptions, LiveRun};
 pub use search::{Proposal, SearchResults};
 pub use space::{Dimension, Space, SpaceError};
+pub use verdict::TargetVerdict;
 
 use confirm::confirm;
 use search::{Search, SearchBudget};
@@ -168,13 +170,19 @@ pub struct Tuning {
     pub finalists: Vec<Finalist>,
     /// The best finalist as measured on fresh blocks, unless the current settings are kept.
     pub best: Option<Finalist>,
-    /// The reason why the current settings are kept, if they are.
+    /// The reason why no candidate replaces the current settings, if none does.
     pub stands: Option<String>,
     /// The p99 response time of the current settings in their most recent blocks, in nanoseconds, if it misses the
     /// latency target.
     pub now_p99_ns: Option<f64>,
     /// The disturbances of the side-by-side blocks.
     pub disturbed: Vec<String>,
+    /// The verdict on the latency target, if there is one. Unless it is met, there is no `best`.
+    #[serde(default)]
+    pub target_verdict: Option<TargetVerdict>,
+    /// The reason why the latency target is not met, if it is not.
+    #[serde(default)]
+    pub unmet: Option<String>,
 }
 
 /// An error that prevents tuning.
@@ -227,14 +235,27 @@ pub fn tune(
         stands: None,
         now_p99_ns: searched.base.as_ref().and_then(|base| missed_p99_ns(trial, base)),
         disturbed: Vec::new(),
+        target_verdict: None,
+        unmet: None,
     };
     if searched.finalists.is_empty() {
         tuning.stands = Some(nothing_better_message(simulated.is_some()));
-        return Ok(tuning);
+    } else {
+        let left = options.budget.saturating_sub(started.elapsed());
+        confirm(trial, &space, &searched.finalists, options, left, &mut tuning)?;
     }
-    let left = options.budget.saturating_sub(started.elapsed());
-    confirm(trial, &space, &searched.finalists, options, left, &mut tuning)?;
+    verdict::judge(trial, options, &mut tuning)?;
     Ok(tuning)
+}
+
+/// Returns the longest time of a tuning. The blocks that a verdict needs run even if they exceed the budget.
+pub(crate) fn longest_time(trial: &Trial, options: &TuneOptions) -> Duration {
+    let block_s = trial.block_s(options.block);
+    let confirming_s = confirm::MIN_BLOCKS as f64 * block_s;
+    let judging_s = if trial.target.is_some() { f64::from(verdict::LONG_BLOCKS) * block_s } else { 0.0 };
+    let budget_s = options.budget.as_secs_f64();
+    let seconds = budget_s.max(SEARCH_SHARE * budget_s + confirming_s) + judging_s;
+    Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
 }
 
 /// Runs only the search stage of [`tune`], so the results are unconfirmed. The returned settings are changes to the

@@ -6,7 +6,7 @@ use crate::measured::setting_owner;
 use consensus_bench_process::output::with_own_command;
 use protocol_core::Operation;
 
-use super::{Finalist, ProposedSetting, Tuning};
+use super::{Finalist, ProposedSetting, TargetVerdict, Tuning};
 use crate::trial::{SettingValues, TrialVerdict};
 
 impl Display for Tuning {
@@ -42,6 +42,7 @@ impl Display for Tuning {
                 }
                 None => writeln!(f, "Better, on fresh blocks: {}", describe_finalist(best))?,
             },
+            (None, _) if self.unmet.is_some() => writeln!(f, "{}", self.describe_unmet())?,
             (None, Some(why)) => writeln!(f, "Keeping current settings: {why}.")?,
             (None, None) => writeln!(f, "Keeping current settings.")?,
         }
@@ -58,6 +59,16 @@ impl Display for Tuning {
 }
 
 impl Tuning {
+    fn describe_unmet(&self) -> String {
+        let how = match self.target_verdict {
+            Some(TargetVerdict::Unreachable) => "is unreachable",
+            Some(TargetVerdict::NotJudged) => "was not judged",
+            _ => "is missed",
+        };
+        let [target, reason] = [&self.target, &self.unmet].map(|text| text.as_deref().unwrap_or_default());
+        format!("{target} {how}: {reason}.")
+    }
+
     /// Returns the previous settings combined with a finalist's changes.
     pub fn settings_with(&self, finalist: &Finalist) -> SettingValues {
         let mut settings = self.settings.clone();

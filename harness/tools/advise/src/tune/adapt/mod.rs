@@ -3,22 +3,28 @@
 mod controller;
 mod course;
 mod text;
+mod verdict;
 
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::scenario::{Phase, PhaseKind, StorageConfig};
 use consensus_bench_load::interrupt;
+use consensus_bench_run::duration::Estimator;
+use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{LivePlan, LiveStep, RunError, live_real, live_virtual};
 use protocol_core::Tunable;
 use serde::Serialize;
 
 use self::controller::{Controller, ladder};
-use self::course::{Cost, Course, SettledPhase, least_saving};
+use self::course::{Cost, Course, least_saving};
+use self::verdict::{Unreachable, verdict_on};
 use super::live_run::{LiveOptions, LiveRun};
 use super::space::NO_TUNABLE;
-use super::{SpaceError, TuneError};
+use super::{SpaceError, TargetVerdict, TuneError};
 use crate::trial::{LoadKind, SettingValues, Trial, TrialError, simulation_of};
 
+/// The usual number of runs beside the adapted ones: the defaults and two fixed values.
+const USUAL_FIXED_RUNS: usize = 3;
 /// The most runs with a fixed value.
 const MAX_FIXED_RUNS: usize = 4;
 /// In real time the controller aims at this share of the target, because the p99 of one value varies between intervals.
@@ -29,6 +35,9 @@ const AIM_IN_REAL_TIME: f64 = 0.8;
 pub(crate) struct Adaptation {
     #[serde(flatten)]
     run: LiveRun,
+    /// The verdict on the adapted run if adapting matters, and otherwise on the defaults.
+    #[serde(rename = "target_verdict")]
+    verdict: TargetVerdict,
     /// The tunables that were tried.
     tried: Vec<&'static str>,
     /// Whether adapting meets the target in more phases than the defaults, comes closer to it, or saves enough of their cost.
@@ -46,32 +55,26 @@ pub(crate) struct Adaptation {
     unreachable: Vec<Unreachable>,
 }
 
-/// The best result of a phase in which no run met the target.
-#[derive(Debug, Serialize)]
-struct Unreachable {
-    #[serde(flatten)]
-    best: SettledPhase,
-    /// The tunable that had this value, or `None` if no run was faster than the defaults.
-    tunable: Option<&'static str>,
-}
-
-impl Unreachable {
-    /// The name of a run is its tunable. The defaults have none, and come first.
-    fn of(phase: usize, runs: &[(Option<&'static str>, &Course)]) -> Option<Unreachable> {
-        let results = runs.iter().filter_map(|(tunable, run)| Some((*tunable, run.phases.get(phase)?)));
-        let results = results.filter(|(_, result)| result.has_requests());
-        if results.clone().any(|(_, result)| result.meets_target()) {
-            return None;
-        }
-        let (tunable, best) = results.min_by(|a, b| a.1.response_ns_p99.total_cmp(&b.1.response_ns_p99))?;
-        Some(Unreachable { best: best.clone(), tunable })
-    }
-}
-
 impl Adaptation {
-    pub(crate) fn is_unreachable(&self) -> bool {
-        !self.unreachable.is_empty()
+    pub(crate) fn verdict(&self) -> TargetVerdict {
+        self.verdict
     }
+}
+
+/// Returns a job with the load of one run, from which its time and memory are estimated.
+pub(crate) fn job_of_adaptation(trial: &Trial, options: &LiveOptions, rates_per_s: &[f64]) -> Job {
+    let seconds = options.intervals as f64 * options.interval_s;
+    match (rates_per_s, trial.load) {
+        ([], LoadKind::Open { rate_per_s }) => trial.job_through(&[rate_per_s], seconds),
+        _ => trial.job_through(rates_per_s, seconds),
+    }
+}
+
+/// Returns the seconds that an adaptation usually takes, if each of its runs is like `job`.
+pub(crate) fn adaptation_s(job: &Job, options: &LiveOptions) -> f64 {
+    let live = job.protocol.descriptor().tunables.iter().filter(|tunable| tunable.live).count();
+    let runs = USUAL_FIXED_RUNS + if options.tunable.is_some() { 1 } else { live };
+    runs as f64 * Estimator::default().job_s(job)
 }
 
 /// Returns the rates that a scenario goes through: those of its open loops in virtual time, or the mean rate of each phase
@@ -126,14 +129,18 @@ pub(crate) fn adapt(
     let is_whole = !interrupt::requested();
     let best_fixed = fixed.iter().chain(&defaults).filter(|_| matters && is_whole).min_by(|a, b| a.ranked(b));
     let phases = (0..adapted.phases.len()).filter(|_| is_whole);
+    let unreachable: Vec<_> =
+        phases.filter_map(|phase| Unreachable::of(phase, &all, options.interval_s)).collect();
+    let result = if matters { Some(adapted) } else { defaults.as_ref() };
     Ok(Adaptation {
         run: runner.describe(tunable, adapted),
+        verdict: verdict_on(result, &unreachable, options.interval_s),
         tried: runs.iter().map(|(tunable, _)| tunable.name).collect(),
         matters,
         cost: runner.cost(),
         target_ns: options.target.below_ns,
         least_requests: runner.rates_per_s.iter().copied().fold(f64::INFINITY, f64::min) * options.interval_s,
-        unreachable: phases.filter_map(|phase| Unreachable::of(phase, &all)).collect(),
+        unreachable,
         best_fixed: best_fixed.cloned(),
         adapted: adapted.clone(),
         defaults,

@@ -6,13 +6,12 @@ use consensus_bench_run::run::LiveStep;
 use consensus_bench_table::quantity::{NOTHING, count, in_unit};
 use consensus_bench_table::{Table, distinct, wrapped};
 
-use super::course::{Course, SettledPhase};
-use super::{Adaptation, Unreachable};
+use super::Adaptation;
+use super::course::Course;
+use crate::tune::verdict::{MIN_JUDGED_REQUESTS, TargetVerdict};
 
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const INTERRUPTED: &str = "The comparison with fixed values was interrupted.";
-const MISSED_BY_DEFAULTS: &str =
-    "The defaults missed the target where another run met it, which may be chance: raise `--intervals`.";
 /// The mark of an interval that missed the target.
 const MISSED: char = 'x';
 /// The most characters in a line of the chart.
@@ -36,33 +35,39 @@ impl Adaptation {
         named.into_iter().filter_map(|(name, course)| Some((name, course?)))
     }
 
+    /// Returns the sentences that say why the target is not met, or none if it is.
+    fn describe_unmet(&self) -> Vec<String> {
+        let target = &self.run.target;
+        match self.verdict {
+            TargetVerdict::Met => Vec::new(),
+            TargetVerdict::Unreachable => self.unreachable.iter().map(|one| one.describe(target)).collect(),
+            TargetVerdict::Missed => vec![format!(
+                "{target} is missed by {}. Another run met it, which may be chance: raise `--intervals`.",
+                if self.matters { "the adapted run" } else { "the defaults" }
+            )],
+            TargetVerdict::NotJudged => vec![format!(
+                "{target} was not judged: the second half of a phase has fewer than {MIN_JUDGED_REQUESTS} requests. Raise \
+                 `--interval-duration` or `--intervals`."
+            )],
+        }
+    }
+
     /// Returns the sentences that say what adapting has achieved.
     fn result(&self) -> Vec<String> {
-        let (target, cost) = (&self.run.target, self.cost.name());
+        let cost = self.cost.name();
         let Some(defaults) = &self.defaults else { return vec![INTERRUPTED.into()] };
-        let mut sentences: Vec<String> = (self.unreachable.iter())
-            .map(|Unreachable { best, tunable }| {
-                format!(
-                    "{target} is unreachable at {} requests/s: the best p99 was {}, with {}. Not every value was tried.",
-                    count(best.rate_per_s),
-                    in_unit(best.response_ns_p99, "ns"),
-                    tunable.map_or("the defaults".into(), |tunable| format!("{tunable}={}", best.value))
-                )
-            })
-            .collect();
+        let mut sentences = self.describe_unmet();
+        if self.verdict == TargetVerdict::NotJudged {
+            return sentences;
+        }
         if self.least_requests < MIN_REQUESTS {
             sentences.push(format!("Some intervals have fewer than {MIN_REQUESTS} requests, so this result is unreliable: raise `--interval-duration`."));
         }
         if !self.matters {
-            let tried = self.tried.join(", ");
+            let lead =
+                if self.verdict == TargetVerdict::Met { "Keep the defaults: adapting" } else { "Adapting" };
             sentences
-                .push(format!("Keep the defaults: adapting gains nothing under this load. Tried: {tried}."));
-            if !defaults.meets_target()
-                && self.unreachable.is_empty()
-                && defaults.phases.iter().all(SettledPhase::has_requests)
-            {
-                sentences.push(MISSED_BY_DEFAULTS.into());
-            }
+                .push(format!("{lead} gains nothing under this load. Tried: {}.", self.tried.join(", ")));
             return sentences;
         }
         let against = |other: &Course, name: &str| {
@@ -183,44 +188,5 @@ impl Display for Adaptation {
         )?;
         let reasons = distinct(self.courses().filter_map(|(_, course)| course.disturbed.as_deref()));
         reasons.first().map_or(Ok(()), |reason| writeln!(f, " * Disturbed: {reason}."))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::course::Cost;
-    use super::*;
-    use crate::tune::LiveRun;
-
-    #[test]
-    fn defaults_that_miss_a_reachable_target_are_not_kept_without_a_warning() {
-        let warns = |held| {
-            let phase = SettledPhase { rate_per_s: 500.0, value: 0.0, response_ns_p99: 1e6, held };
-            let course = Course { steps: Vec::new(), phases: vec![phase], cost: 1.0, disturbed: None };
-            let run = LiveRun {
-                protocol: "a".into(),
-                scenario: "steady".into(),
-                place: "channel, 3 replicas".into(),
-                tunable: "linger_us".into(),
-                target: "p99<20ms".into(),
-                intervals: Vec::new(),
-                settled: true,
-                held,
-            };
-            let adaptation = Adaptation {
-                run,
-                tried: vec!["linger_us"],
-                matters: false,
-                cost: Cost::FlushesPerCommit,
-                target_ns: 20e6,
-                least_requests: 125.0,
-                adapted: course.clone(),
-                defaults: Some(course),
-                best_fixed: None,
-                unreachable: Vec::new(),
-            };
-            adaptation.result().iter().any(|sentence| sentence == MISSED_BY_DEFAULTS)
-        };
-        assert_eq!([1.0, 0.67].map(warns), [false, true]);
     }
 }

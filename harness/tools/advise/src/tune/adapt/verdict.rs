@@ -1,0 +1,151 @@
+//! Judges the runs of an adaptation against the latency target.
+
+use consensus_bench_run::run::LiveStep;
+use consensus_bench_table::quantity::{count, in_unit};
+use serde::Serialize;
+
+use super::course::{Course, SettledPhase};
+use crate::tune::verdict::{MIN_JUDGED_REQUESTS, TargetVerdict, falls_behind, overload_words};
+
+/// The best result of a phase in which no run met the target.
+#[derive(Debug, Serialize)]
+pub(super) struct Unreachable {
+    #[serde(flatten)]
+    best: SettledPhase,
+    /// The tunable that had this value, or `None` if no run was faster than the defaults.
+    tunable: Option<&'static str>,
+    /// The commits per second of that run, if it fell behind its load.
+    overloaded_at_per_s: Option<f64>,
+}
+
+impl Unreachable {
+    /// Returns the best result of a phase, or `None` if a run met the target in it. The name of a run is its tunable. The
+    /// defaults have none, and come first.
+    pub(super) fn of(
+        phase: usize,
+        runs: &[(Option<&'static str>, &Course)],
+        interval_s: f64,
+    ) -> Option<Unreachable> {
+        let results = runs.iter().filter_map(|&(tunable, run)| {
+            let best = run.phases.get(phase).filter(|result| result.has_requests())?.clone();
+            let overloaded_at_per_s = overloaded_at_per_s(steps_of_phases(run).nth(phase)?, interval_s);
+            Some(Unreachable { best, tunable, overloaded_at_per_s })
+        });
+        if results.clone().any(|one| one.best.meets_target() && one.overloaded_at_per_s.is_none()) {
+            return None;
+        }
+        results.min_by(|a, b| a.best.response_ns_p99.total_cmp(&b.best.response_ns_p99))
+    }
+
+    pub(super) fn describe(&self, target: &str) -> String {
+        let Unreachable { best, tunable, overloaded_at_per_s } = self;
+        let more = match overloaded_at_per_s {
+            Some(per_s) => format!("Lower the rate: {}", overload_words(*per_s)),
+            None => "Not every value was tried".into(),
+        };
+        format!(
+            "{target} is unreachable at {} requests/s: the best p99 was {}, with {}. {more}.",
+            count(best.rate_per_s),
+            in_unit(best.response_ns_p99, "ns"),
+            tunable.map_or("the defaults".into(), |tunable| format!("{tunable}={}", best.value))
+        )
+    }
+}
+
+/// Returns the verdict on the run that an adaptation ends with, which an interrupt may have left out.
+pub(super) fn verdict_on(
+    run: Option<&Course>,
+    unreachable: &[Unreachable],
+    interval_s: f64,
+) -> TargetVerdict {
+    let Some(run) = run else { return TargetVerdict::NotJudged };
+    let has_too_few = |steps: &[LiveStep]| {
+        steps[0].rate_per_s * interval_s * (second_half(steps).len() as f64) < MIN_JUDGED_REQUESTS
+    };
+    let is_overloaded = |steps| overloaded_at_per_s(steps, interval_s).is_some();
+    if steps_of_phases(run).any(has_too_few) || !run.phases.iter().all(SettledPhase::has_requests) {
+        TargetVerdict::NotJudged
+    } else if !unreachable.is_empty() {
+        TargetVerdict::Unreachable
+    } else if !run.meets_target() || steps_of_phases(run).any(is_overloaded) {
+        TargetVerdict::Missed
+    } else {
+        TargetVerdict::Met
+    }
+}
+
+/// Returns the commits per second in the second half of a phase, if a backlog grows in it. Such a run would miss any target
+/// if it went on.
+fn overloaded_at_per_s(steps: &[LiveStep], interval_s: f64) -> Option<f64> {
+    let settled = second_half(steps);
+    let (first, last) = (settled.first()?, settled.last()?);
+    let seconds = settled.len() as f64 * interval_s;
+    let per_s = settled.iter().map(|step| step.interval.throughput_per_s * interval_s).sum::<f64>() / seconds;
+    // The requests that are left over wait ever longer, or else they fail.
+    let left_over_s = (1.0 - per_s / first.rate_per_s) * seconds;
+    let waits = last.interval.response_ns_p50 - first.interval.response_ns_p50 > left_over_s * 1e9 / 2.0;
+    let commits: f64 = settled.iter().map(|step| step.commits).sum();
+    let fails = falls_behind(first.rate_per_s, commits / seconds, seconds);
+    (falls_behind(first.rate_per_s, per_s, seconds) && (waits || fails)).then_some(per_s)
+}
+
+fn steps_of_phases(run: &Course) -> impl Iterator<Item = &[LiveStep]> {
+    run.steps.chunk_by(|a, b| a.rate_per_s == b.rate_per_s)
+}
+
+fn second_half(steps: &[LiveStep]) -> &[LiveStep] {
+    &steps[steps.len() / 2..]
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_run::run::{LiveInterval, LiveRecord};
+
+    use super::super::course::Cost;
+    use super::*;
+
+    const INTERVAL_S: f64 = 0.25;
+
+    /// Returns a run of 60 intervals under the target p99<1s, whose response time begins at `response_s`.
+    fn run(rate_per_s: f64, capacity_per_s: f64, response_s: f64) -> Course {
+        let step = |index: u32| {
+            let from_s = f64::from(index) * INTERVAL_S;
+            let response_ns = 1e9 * (response_s + from_s * (rate_per_s / capacity_per_s - 1.0).max(0.0));
+            let interval = LiveInterval {
+                from_s,
+                value: 0.0,
+                throughput_per_s: rate_per_s.min(capacity_per_s),
+                response_ns_p50: response_ns,
+                response_ns_p99: response_ns,
+            };
+            LiveStep { interval, rate_per_s, commits: rate_per_s * INTERVAL_S, spent: Default::default() }
+        };
+        Course::new(
+            LiveRecord { steps: (0..60).map(step).collect(), disturbed: None },
+            1e9,
+            Cost::FlushesPerCommit,
+        )
+    }
+
+    fn verdict(result: &Course, other: &Course) -> TargetVerdict {
+        let unreachable = Unreachable::of(0, &[(None, result), (Some("linger_us"), other)], INTERVAL_S);
+        verdict_on(Some(result), unreachable.as_slice(), INTERVAL_S)
+    }
+
+    #[test]
+    fn only_a_target_that_is_seen_to_hold_is_met() {
+        let [fast, slow] = [0.01, 2.0].map(|response_s| run(500.0, 1e4, response_s));
+        assert_eq!(verdict(&fast, &slow), TargetVerdict::Met);
+        assert_eq!(verdict(&slow, &fast), TargetVerdict::Missed);
+        assert_eq!(verdict(&slow, &slow), TargetVerdict::Unreachable);
+        let rare = run(1.0, 1e4, 0.01);
+        assert_eq!(verdict(&rare, &rare), TargetVerdict::NotJudged);
+    }
+
+    #[test]
+    fn a_growing_backlog_meets_no_target() {
+        let overloaded = run(10_300.0, 1e4, 0.01);
+        assert!(overloaded.meets_target());
+        assert_eq!(verdict(&overloaded, &overloaded), TargetVerdict::Unreachable);
+    }
+}

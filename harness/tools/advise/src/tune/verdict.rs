@@ -1,0 +1,168 @@
+//! The verdict on a latency target. Only a target that was seen to hold is a success.
+//!
+//! The blocks of a search are too short for a backlog to build up, and may have run in a simulated twin. The settings
+//! that a tuning ends with are therefore judged by one long block on the scenario's own clock.
+
+use std::time::Duration;
+
+use consensus_bench_data::plan::Work;
+use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_USAGE};
+use consensus_bench_run::run::RunError;
+use consensus_bench_table::quantity::{count, in_unit};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{TuneError, TuneOptions, Tuning};
+use crate::trial::{LoadKind, P99Target, Sample, SettingValues, Trial, TrialError};
+
+/// The fewest requests that have a 99th percentile.
+pub(super) const MIN_JUDGED_REQUESTS: f64 = 100.0;
+/// The length of the long block in real time, in usual blocks.
+pub(super) const LONG_BLOCKS: u32 = 8;
+/// The length of a long block of an open loop in virtual time, and the most requests that it gets for that.
+const LONG_VIRTUAL_S: f64 = 15.0;
+const MAX_VIRTUAL_REQUESTS: f64 = 500_000.0;
+/// The number of long blocks after which one that misses the target is no longer repeated for being disturbed.
+const MAX_ATTEMPTS: u64 = 3;
+/// Gives the long block arrivals that had no part in the choice of the settings.
+const SEED_OFFSET: u64 = 2_000;
+/// The share of the offered rate by which commits may fall short, beside the chance of arrivals.
+const SHORTFALL_SHARE: f64 = 0.01;
+/// The ratio of p99 to the median below which no backlog grows. One that grows evenly gives a ratio of 2.
+const EVEN_RESPONSES: f64 = 1.5;
+
+/// The verdict on a latency target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum TargetVerdict {
+    /// The result meets the target.
+    Met,
+    /// The result misses the target.
+    Missed,
+    /// The cluster falls behind its load, or no run of an adaptation meets the target.
+    Unreachable,
+    /// Too little was measured to tell.
+    NotJudged,
+}
+
+impl TargetVerdict {
+    pub(crate) fn exit_code(self) -> u8 {
+        match self {
+            TargetVerdict::Met => EXIT_OK,
+            TargetVerdict::Missed => EXIT_REGRESSION,
+            TargetVerdict::Unreachable => EXIT_USAGE,
+            TargetVerdict::NotJudged => EXIT_INCONCLUSIVE,
+        }
+    }
+}
+
+/// Returns whether commits stayed below the offered rate for `seconds`, by more than three standard deviations of
+/// Poisson arrivals explain.
+pub(super) fn falls_behind(offered_per_s: f64, commits_per_s: f64, seconds: f64) -> bool {
+    let chance = 3.0 / (offered_per_s * seconds).sqrt();
+    commits_per_s < (1.0 - SHORTFALL_SHARE - chance) * offered_per_s
+}
+
+/// Describes a cluster that falls behind its load.
+pub(super) fn overload_words(commits_per_s: f64) -> String {
+    format!("the cluster is overloaded, and commits only {}/s while a backlog grows", count(commits_per_s))
+}
+
+/// Judges the settings that a tuning ends with. Unless they meet the target, the tuning proposes nothing.
+pub(super) fn judge(trial: &Trial, options: &TuneOptions, tuning: &mut Tuning) -> Result<(), TuneError> {
+    let Some(target) = trial.target else { return Ok(()) };
+    let changes = tuning.best.iter().flat_map(|best| &best.changes);
+    let settings: SettingValues = changes.map(|change| (change.name.clone(), change.to)).collect();
+    let block = LongBlock::of(trial, options.block);
+    let (mut verdict, mut reason) = match block.measure(&settings, target, options.seed) {
+        Ok(sample) => {
+            if tuning.finalists.is_empty() {
+                tuning.now_p99_ns = Some(sample.response_ns_p99).filter(|&p99| p99 >= target.below_ns);
+            }
+            block.judge(&sample, target)
+        }
+        Err(error @ TrialError::Run(RunError::Unsafe(_))) => return Err(error.into()),
+        Err(error) if error.is_the_settings_doing() => (TargetVerdict::NotJudged, error.to_string()),
+        Err(error) => return Err(error.into()),
+    };
+    if verdict == TargetVerdict::Met && tuning.best.is_none() && tuning.now_p99_ns.is_some() {
+        (verdict, reason) = (TargetVerdict::Missed, "the current settings meet it only at times".into());
+    }
+    tuning.target_verdict = Some(verdict);
+    if verdict != TargetVerdict::Met {
+        tuning.best = None;
+        tuning.unmet = Some([reason].into_iter().chain(tuning.stands.clone()).collect::<Vec<_>>().join("; "));
+    }
+    Ok(())
+}
+
+/// A block that is long enough to show a backlog.
+struct LongBlock {
+    trial: Trial,
+    /// The length on the trial's own clock. A closed loop in virtual time has none.
+    seconds: f64,
+}
+
+impl LongBlock {
+    fn of(trial: &Trial, usual: Duration) -> LongBlock {
+        let mut trial = trial.clone();
+        let mut seconds = (usual * LONG_BLOCKS).as_secs_f64();
+        if let (Work::Exact(exact), LoadKind::Open { rate_per_s }) = (&mut trial.job.plan.work, trial.load) {
+            exact.commits = exact.commits.max((rate_per_s * LONG_VIRTUAL_S).min(MAX_VIRTUAL_REQUESTS) as u64);
+            seconds = exact.commits as f64 / rate_per_s;
+        }
+        LongBlock { trial, seconds }
+    }
+
+    fn measure(&self, settings: &SettingValues, target: P99Target, seed: u64) -> Result<Sample, TrialError> {
+        let length = Duration::try_from_secs_f64(self.seconds).unwrap_or_default();
+        let mut attempt = 1;
+        loop {
+            let sample = self.trial.block(settings, length, seed.wrapping_add(SEED_OFFSET + attempt))?;
+            if target.holds(&sample) || sample.disturbed.is_empty() || attempt == MAX_ATTEMPTS {
+                return Ok(sample);
+            }
+            attempt += 1;
+        }
+    }
+
+    /// Returns the verdict with its reason.
+    fn judge(&self, sample: &Sample, target: P99Target) -> (TargetVerdict, String) {
+        let p99 = format!("p99 is {} under a lasting load", in_unit(sample.response_ns_p99, "ns"));
+        if self.is_overloaded(sample) {
+            (
+                TargetVerdict::Unreachable,
+                format!("{}: lower the rate", overload_words(sample.throughput_per_s)),
+            )
+        } else if sample.response_ns_p99 >= target.below_ns {
+            match sample.disturbed.first() {
+                Some(why) => (TargetVerdict::NotJudged, format!("{p99}, but it was disturbed: {why}")),
+                None => (TargetVerdict::Missed, p99),
+            }
+        } else if !target.holds(sample) || self.requests(sample) < MIN_JUDGED_REQUESTS {
+            let more =
+                if self.trial.is_virtual() { "the scenario's `commits`" } else { "`--block-duration`" };
+            let reason = format!("fewer than {MIN_JUDGED_REQUESTS} requests have no p99: raise {more}");
+            (TargetVerdict::NotJudged, reason)
+        } else {
+            (TargetVerdict::Met, p99)
+        }
+    }
+
+    fn is_overloaded(&self, sample: &Sample) -> bool {
+        let LoadKind::Open { rate_per_s } = self.trial.load else { return false };
+        // Requests that are on a slow link at the end are no backlog.
+        let on_their_way = (sample.response_ns_p50 / 1e9 / self.seconds).min(0.5);
+        let is_even =
+            sample.response_ns_p99 < EVEN_RESPONSES * sample.response_ns_p50 && sample.success >= 1.0;
+        let seen_share = if is_even { 1.0 - on_their_way } else { 1.0 };
+        falls_behind(rate_per_s, sample.throughput_per_s / seen_share, self.seconds)
+    }
+
+    fn requests(&self, sample: &Sample) -> f64 {
+        match &self.trial.job.plan.work {
+            Work::Exact(exact) => exact.commits as f64,
+            _ => sample.throughput_per_s * self.seconds,
+        }
+    }
+}
