@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench::load::{Book, Recorder, Schedule};
+use consensus_bench::load::{Book, Ended, Recorder, Schedule};
 use consensus_bench::scenario::Arrivals;
 use protocol_core::{
     Answers, Command, CommandId, Committed, LaunchError, Phases, Simulation, SimulationSpec, Slot, Time, Wire,
@@ -28,7 +28,7 @@ type Constructor = fn() -> Result<Box<dyn Routine>, LaunchError>;
 /// All hot paths, in the order of the tables.
 pub const ALL: [(&str, Constructor); 6] = [
     ("record", || Ok(Box::new(RecordSamples { recorder: Recorder::new(TIMEOUT) }))),
-    ("answer", || Ok(Box::new(AnswerRequests { book: Book::new(Instant::now(), NO_TIMEOUT, CLIENTS) }))),
+    ("answer", || Ok(Box::new(AnswerRequests::start()))),
     ("schedule", || Ok(Box::new(DrawArrivals { due: poisson_schedule(), last: 0 }))),
     ("encode", || Ok(Box::new(Encode { message: append_message(), buffer: Vec::with_capacity(64 << 10) }))),
     ("decode", || Ok(Box::new(Decode { encoded: encoded(&append_message()), same: true }))),
@@ -46,19 +46,29 @@ impl Routine for RecordSamples {
         for _ in 0..CALLS {
             // Vary the latency pseudo-randomly, as in the bench target `generator`.
             latency = latency.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            self.recorder.succeed(0, latency & 0xFF, (latency >> 44) + 256, &PHASES);
+            let end = Ended::answered(0, (latency >> 44) + 256);
+            self.recorder.requests.end(&end);
+            self.recorder.record_service(&end, latency & 0xFF, Some(&PHASES));
         }
         CALLS
     }
 
     fn check(&mut self) -> Result<(), String> {
-        expect_count(self.recorder.response.len(), CALLS, "samples")
+        expect_count(self.recorder.requests.response.len(), CALLS, "samples")
     }
 }
 
 /// The routine that registers requests in the `Book` and answers them at once. The `Book` reads the real clock.
 struct AnswerRequests {
     book: Book,
+}
+
+impl AnswerRequests {
+    fn start() -> Self {
+        let book = Book::new(Instant::now(), NO_TIMEOUT, CLIENTS);
+        book.begin_window(book.new_recorder());
+        AnswerRequests { book }
+    }
 }
 
 impl Routine for AnswerRequests {

@@ -162,8 +162,7 @@ fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> anyh
         let mut of_tool = Vec::new();
         for _ in 0..ROUNDS {
             let (took, each) = runtime.block_on(ours.timed_round(clients, commands, CLIENT_TIMEOUT))?;
-            let mut each: Vec<f64> = each.iter().map(|took| took.as_secs_f64() * 1e3).collect();
-            let median_ms = median(&mut each).unwrap_or_default();
+            let median_ms = each.summary(took.as_nanos() as u64).p50_ns / 1e6;
             of_ours.push(Speed { per_s: commands as f64 / took.as_secs_f64(), median_ms });
             of_tool.push(run_tool(tool, &*cluster, &addresses, clients, commands)?);
         }

@@ -24,6 +24,7 @@ mod history;
 mod kept_programs;
 mod known_answers;
 mod languages;
+mod ledger;
 mod long_life;
 mod measurements;
 mod model;

@@ -171,13 +171,16 @@ pub struct Interval {
     pub duration_s: f64,
     /// The offered rate in requests per second.
     pub offered_per_s: f64,
-    /// Requests sent.
+    /// Requests that were due in the interval. The times and the failures are theirs, however late they ended.
     pub sent: u64,
-    /// Requests acknowledged.
+    /// Those of them that were acknowledged in time; none in results that counted a request where it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answered: Option<u64>,
+    /// Acknowledgements that arrived in the interval, whenever their requests were due.
     pub succeeded: u64,
-    /// Requests refused, timed out or lost.
+    /// Requests that were refused, shed or lost, or timed out.
     pub failed: u64,
-    /// The mean response time in nanoseconds, including failures; 0 if no request ended.
+    /// The mean response time in nanoseconds, including failures; 0 if no request was due.
     pub mean_ns: f64,
     /// 95th percentile of the response time.
     pub p95_ns: u64,

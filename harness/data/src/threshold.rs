@@ -1,5 +1,7 @@
 //! Decides from its confidence interval whether a measured value meets a threshold.
 
+use consensus_bench_load::ledger::MIN_SUCCESS_FOR_P99;
+
 use crate::metric;
 use crate::quantity::in_unit;
 use crate::results::{Metric, NumberKind};
@@ -40,7 +42,9 @@ pub fn kept(row: &Row, metric: &Metric, least: f64, most: f64) -> ThresholdOutco
     // A throughput that is limited by the offered rate is judged as measured, because the scenario asks for no more.
     // Samples that are too few to estimate a percentile still show on which side of a limit it lies.
     let is_offered = number.kind == NumberKind::AtLeast && metric.key == metric::THROUGHPUT_PER_S;
+    let has_time_outs = number.success.is_some_and(|success| success < MIN_SUCCESS_FOR_P99);
     let (lower, upper) = match is_offered || number.kind == NumberKind::Absent {
+        true if has_time_outs => (metric.lower.unwrap_or(metric.value), f64::INFINITY),
         true => (metric.lower.unwrap_or(metric.value), metric.upper.unwrap_or(metric.value)),
         false => number.ends(),
     };

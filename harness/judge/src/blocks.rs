@@ -54,7 +54,8 @@ pub fn why_not_judged(plan: &Plan) -> Option<&'static str> {
     let work = &plan.work;
     Some(match work {
         Work::Load | Work::Latency | Work::Resources => {
-            constant_rate(plan).filter(|&rate| rate < MIN_JUDGED_RATE_PER_S)?;
+            plan.measured_rate_per_s()
+                .filter(|&rate| plan.measured_ramp().is_none() && rate < MIN_JUDGED_RATE_PER_S)?;
             "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
         }
         Work::Exact(_) | Work::Path | Work::Throughput(_) | Work::FixedWork(_) | Work::Scalability(_) => {
@@ -210,21 +211,18 @@ fn outage_blocks(row: &Row) -> Option<Blocks> {
     })
 }
 
-/// Returns the rate of the measured phase, or `None` if that phase is a ramp.
-fn constant_rate(plan: &Plan) -> Option<f64> {
-    let phase = &plan.phases[plan.measured_phase()?];
-    phase.ramp.is_none().then_some(phase.rate_per_s)
-}
-
-/// Returns the load of a row's blocks, which is normally the row's own rate. If that rate ramps up or overloaded the
+/// Returns the load of a row's blocks, which is normally the row's highest rate. If that rate ramps up or overloaded the
 /// cluster, the row describes a saturated cluster, and a closed loop with its clients does the same work. Earlier
 /// programs have no closed loop for gossip.
 fn block_load(plan: &Plan, is_gossip: bool, kept_up: bool) -> LoadKind {
     let (lowest, highest) = RATE_RANGE_PER_S;
-    match constant_rate(plan).filter(|&rate| kept_up || rate <= highest) {
+    match plan
+        .measured_rate_per_s()
+        .filter(|&rate| plan.measured_ramp().is_none() && (kept_up || rate <= highest))
+    {
         Some(rate_per_s) => LoadKind::Open { rate_per_s },
         None if is_gossip => {
-            let first = plan.measured_phase().map_or(lowest, |index| plan.phases[index].rate_per_s);
+            let first = plan.measured_rate_per_s().unwrap_or(lowest);
             LoadKind::Open { rate_per_s: first.clamp(lowest, highest) }
         }
         None => LoadKind::Closed { clients: plan.clients.max(1) },

@@ -6,6 +6,7 @@
 
 pub mod command_maker;
 pub mod interrupt;
+pub mod ledger;
 pub mod load;
 pub mod load_kind;
 pub mod machine;

@@ -33,8 +33,8 @@ pub struct Phase {
     pub ramp: Option<Ramp>,
 }
 
-/// The purpose of a phase. A scenario's metrics come from its steady phase, or from its stress phase if it has no
-/// steady phase.
+/// The purpose of a phase. A scenario's metrics come from all its steady phases, or from its stress phases if it has
+/// no steady phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PhaseKind {
@@ -63,9 +63,9 @@ impl PhaseKind {
     }
 }
 
-/// The adaptive ramp. After each interval, the rate rises if more than 95 % of the sent requests succeeded, and falls
-/// if less than 80 % did, but never below 1/s. In a stress phase the rate always rises, and the phase ends after three
-/// consecutive intervals with at most 95 % success.
+/// The adaptive ramp. After each interval, the rate rises if the answers in it were more than 95 % of its requests,
+/// and falls if they were less than 80 %, but never below 1/s. In a stress phase the rate always rises, and the phase ends after three
+/// consecutive intervals with at most 95 %.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Ramp {

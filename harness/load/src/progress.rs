@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 pub use forecast::{Step, rounded};
 pub use steps::{StepLine, Steps};
 
+use crate::ledger::{Counts, Summary};
 use crate::quantity;
-use crate::recorder::Recorder;
 
 /// The handle through which a measurement reports its progress. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -129,14 +129,14 @@ impl Progress {
         self.state().seen.leader = leader;
     }
 
-    /// Records the results of an interval.
-    pub fn interval(&self, offered_per_s: f64, recorder: &Recorder, duration_ns: u64) {
-        let achieved_per_s = recorder.succeeded as f64 * 1e9 / duration_ns.max(1) as f64;
-        let [p50_ns, p99_ns] = [0.5, 0.99].map(|quantile| recorder.response.value_at_quantile(quantile));
+    /// Records the numbers of an interval so far, and the requests that have ended during it.
+    pub fn interval(&self, offered_per_s: f64, so_far: Summary, ended: Counts) {
+        let [p50_ns, p99_ns] = [so_far.p50_ns, so_far.p99_ns].map(|ns| ns as u64);
         let mut state = self.state();
-        state.seen.last = Some(LastInterval { offered_per_s, achieved_per_s, p50_ns, p99_ns });
-        state.seen.succeeded += recorder.succeeded;
-        state.seen.failed += recorder.failed();
+        state.seen.last =
+            Some(LastInterval { offered_per_s, achieved_per_s: so_far.rate_per_s, p50_ns, p99_ns });
+        state.seen.succeeded += ended.answered;
+        state.seen.failed += ended.unanswered();
     }
 
     fn state(&self) -> MutexGuard<'_, ProgressState> {
@@ -196,11 +196,8 @@ mod tests {
             progress.text().starts_with("steady for 3600 s more")
                 || progress.text().starts_with("steady for 3599")
         );
-        let mut recorder = Recorder::new(Duration::from_secs(1));
-        for _ in 0..50 {
-            recorder.succeed(0, 0, 1_000_000, &protocol_core::Phases::default());
-        }
-        progress.interval(1_000.0, &recorder, 100_000_000);
+        let so_far = Summary { success: 1.0, rate_per_s: 500.0, p50_ns: 1e6, p99_ns: 1e6 };
+        progress.interval(1_000.0, so_far, Counts { due: 50, answered: 50, ..Counts::default() });
         let text = progress.text();
         assert!(text.contains("1.00k/s offered, 500/s achieved, p99 1.00 ms"), "{text}");
         progress.step("leader killed");

@@ -10,7 +10,6 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{ClosedStage, Limits, RunError};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
-use consensus_bench_stats as stats;
 use protocol_core::Order;
 use serde::{Deserialize, Serialize};
 
@@ -120,17 +119,17 @@ pub(super) fn measure_closed_block(
     let single = measure_closed(&closed, BlockShape { with_latencies: true, ..alone })?;
     require_safe(&closed.check()?)?;
     let throughput_per_s = parts.throughput_per_s();
+    let response_ns_p50 = single.summary().p50_ns;
     // If replicas are processes, this block version also counts the single client's commits. Stored programs do the
     // same, and must stay comparable.
     if parts.is_of_processes {
         parts.rounds.extend(single.rounds);
     }
-    let mut latencies: Vec<f64> = single.latencies_ns.iter().map(|&ns| ns as f64).collect();
     Ok(Block {
         version: BLOCK_VERSION,
         cpu_ns_per_commit: parts.cpu_ns_per_commit(),
         throughput_per_s,
-        response_ns_p50: stats::median(&mut latencies).unwrap_or_default(),
+        response_ns_p50,
         run_delay: parts.run_delay,
     })
 }

@@ -4,7 +4,7 @@ use consensus_bench_data::analysis::{self, CellRounds};
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{FaultCycle, GrowthFit, ResourceSample, Scalability};
 use consensus_bench_load::load::PhaseRecord;
-use consensus_bench_run::measure::{self, Churn, DiskCycle, Dissemination, ExactRecord, Succession};
+use consensus_bench_run::measure::{self, DiskCycle, ExactRecord, Succession};
 use consensus_bench_run::resources;
 use protocol_core::Floors;
 
@@ -35,16 +35,6 @@ pub fn disk_metrics(cycles: &[DiskCycle], seed: u64) -> Vec<Metric> {
 /// Returns the shares of outcomes in virtual time, over all seeds.
 pub fn virtual_disk_metrics(cycles: &[DiskCycle]) -> Vec<Metric> {
     convert(measure::virtual_disk_metrics(cycles))
-}
-
-/// Returns the dissemination metrics of one combination, which supplement the common metrics. Late updates count
-/// towards completeness, but not towards the times.
-pub fn dissemination_metrics(
-    spreading: &Dissemination,
-    record: &ExactRecord,
-    churn: Option<Churn>,
-) -> Vec<Metric> {
-    convert(measure::dissemination_metrics(spreading, record, churn))
 }
 
 /// Returns the metrics of one combination.

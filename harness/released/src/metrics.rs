@@ -85,14 +85,14 @@ pub struct Number {
 
 impl From<inner::Number> for Number {
     fn from(number: inner::Number) -> Self {
-        let inner::Number { kind, metric, reason, follows, recurs } = number;
+        let inner::Number { kind, metric, reason, follows, recurs, .. } = number;
         Self { kind, metric: metric.into(), reason, follows, recurs }
     }
 }
 
 impl From<Number> for inner::Number {
     fn from(Number { kind, metric, reason, follows, recurs }: Number) -> Self {
-        Self { kind, metric: (&metric).into(), reason, follows, recurs }
+        Self { kind, metric: (&metric).into(), reason, follows, recurs, success: None }
     }
 }
 

@@ -126,12 +126,6 @@ impl Scenario {
         Plan::from(self).check(source)
     }
 
-    /// Returns the index of the phase that the scenario's table shows: the first steady phase, or else the first stress
-    /// phase.
-    pub fn measured_phase(&self) -> Option<usize> {
-        Plan::from(self).measured_phase()
-    }
-
     /// Returns a scenario named `name` with the same cluster and no load.
     pub fn cluster(&self, name: &str) -> Scenario {
         Plan::from(self).cluster(name).into()

@@ -13,7 +13,8 @@ use hdrhistogram::serialization::interval_log::{
 use hdrhistogram::serialization::{Deserializer, Serializer, V2DeflateSerializer};
 
 use consensus_bench_data::files::{FileError, write_atomically};
-use consensus_bench_load::load::{PhaseRecord, Recorder};
+use consensus_bench_data::row::Row;
+use consensus_bench_load::load::{IntervalRecord, PhaseRecord, Recorder};
 use thiserror::Error;
 
 use crate::measure::{GeneratorRecord, OF};
@@ -50,6 +51,22 @@ pub enum LogError {
     },
 }
 
+/// Reads and merges the histograms with this tag of all measured phases of a row, whose logs are in `folder`.
+pub fn read_measured(row: &Row, folder: &Path, tag: &str) -> Result<Option<Histogram<u64>>, LogError> {
+    let mut all: Option<Histogram<u64>> = None;
+    for file in row.measured_phases().filter_map(|phase| phase.histograms.get(tag)) {
+        let path = folder.join(file);
+        match (&mut all, read(&path, tag)?) {
+            (Some(all), Some(more)) => {
+                all.add(more).map_err(|error| LogError::Malformed { path, reason: error.to_string() })?;
+            }
+            (Some(_), None) => {}
+            (None, first) => all = first,
+        }
+    }
+    Ok(all)
+}
+
 /// Reads and merges all histograms with this tag, or returns `None` if the log has none.
 pub fn read(path: &Path, tag: &str) -> Result<Option<Histogram<u64>>, LogError> {
     let text = std::fs::read(path).map_err(|source| LogError::Unreadable { path: path.into(), source })?;
@@ -75,12 +92,12 @@ pub fn read(path: &Path, tag: &str) -> Result<Option<Histogram<u64>>, LogError> 
     Ok(all)
 }
 
-/// Returns the merged histogram of `read` in the text encoding of a log line.
-pub fn read_encoded(path: &Path, tag: &str) -> Result<Option<String>, LogError> {
-    let Some(histogram) = read(path, tag)? else { return Ok(None) };
+/// Returns the merged histogram of `read_measured` in the text encoding of a log line.
+pub fn read_encoded(row: &Row, folder: &Path, tag: &str) -> Result<Option<String>, LogError> {
+    let Some(histogram) = read_measured(row, folder, tag)? else { return Ok(None) };
     let mut bytes = Vec::new();
     let encoded = V2DeflateSerializer::new().serialize(&histogram, &mut bytes);
-    encoded.map_err(|error| LogError::Encoding { path: path.into(), reason: error.to_string() })?;
+    encoded.map_err(|error| LogError::Encoding { path: folder.into(), reason: error.to_string() })?;
     Ok(Some(STANDARD.encode(bytes)))
 }
 
@@ -115,29 +132,21 @@ fn write_to(
         .with_base_time(UNIX_EPOCH)
         .begin_log_with(file, &mut serializer)
         .map_err(|error| error.to_string())?;
-    let mut end = Duration::ZERO;
-    let blocks = record.intervals.iter().map(|block| {
-        (Duration::from_nanos(block.start_ns), Duration::from_nanos(block.duration_ns), &block.recorder)
-    });
-    let mut all: Vec<(Duration, Duration, &Recorder)> = blocks.collect();
-    if let Some((start, duration, _)) = all.last() {
-        end = *start + *duration;
-    }
-    all.extend(record.tail.iter().map(|tail| (end, Duration::ZERO, tail)));
+    let time_of = |block: &IntervalRecord| [block.start_ns, block.duration_ns].map(Duration::from_nanos);
+    let end = Duration::from_nanos(record.end_ns());
     for generator in generators {
         let tag = tag_of(&generator.name);
         // Histograms after the last interval are stamped with its end.
-        let times = all.iter().map(|(start, duration, _)| (*start, *duration));
-        let times = times.chain(std::iter::repeat((end, Duration::ZERO)));
-        for (responses, (start, duration)) in generator.responses.iter().zip(times) {
+        let times = record.intervals.iter().map(time_of).chain(std::iter::repeat([end, Duration::ZERO]));
+        for (responses, [start, duration]) in generator.responses.iter().zip(times) {
             log.write_histogram(responses, start, duration, Tag::new(&tag))
                 .map_err(|error| format!("{error:?}"))?;
         }
     }
-    for (start, duration, recorder) in all {
-        for (tag, histogram) in
-            TAGS.into_iter().zip([&recorder.response, &recorder.service, &recorder.queue_delay])
-        {
+    for block in &record.intervals {
+        let [start, duration] = time_of(block);
+        let Recorder { requests, service, queue_delay, .. } = &block.window;
+        for (tag, histogram) in TAGS.into_iter().zip([&requests.response, service, queue_delay]) {
             log.write_histogram(histogram, start, duration, Tag::new(tag))
                 .map_err(|error| format!("{error:?}"))?;
         }
@@ -158,25 +167,31 @@ mod tests {
     #[test]
     fn what_is_written_reads_back() {
         let timeout = Duration::from_secs(1);
-        let mut tail = Recorder::new(timeout);
-        tail.succeed(0, 1_000, 5_000_000, &protocol_core::Phases::default());
-        let record = PhaseRecord {
-            intervals: Vec::new(),
-            tail: Some(tail.clone()),
-            lateness: Recorder::new(timeout).queue_delay,
-            run_delay_ratio: None,
+        let mut window = Recorder::new(timeout);
+        window.requests.response += 5_000_000;
+        window.service += 4_999_000;
+        let interval = IntervalRecord {
+            start_ns: 0,
+            duration_ns: 1_000,
+            covered_ns: 1_000,
+            offered_per_s: 1.0,
+            window: window.clone(),
+            observed: Default::default(),
+            cpu: None,
+            heap: None,
         };
+        let record = PhaseRecord { intervals: vec![interval], run_delay_ratio: None };
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("phase.hlog");
         let name = "host1".into();
         let outside_stalls = Vec::new();
-        let generator = GeneratorRecord { name, responses: vec![tail.service.clone(); 2], outside_stalls };
-        write_with_machine(&path, &record, Some(&tail.queue_delay), &[generator]).unwrap();
+        let generator = GeneratorRecord { name, responses: vec![window.service.clone(); 2], outside_stalls };
+        write_with_machine(&path, &record, Some(&window.queue_delay), &[generator]).unwrap();
         let of = |tag| read(&path, tag).unwrap();
-        assert_eq!(of("response").unwrap(), tail.response);
-        assert_eq!(of("service").unwrap(), tail.service);
-        assert_eq!(of(MACHINE_TAG).unwrap(), tail.queue_delay);
-        assert_eq!(of("response@host1").unwrap().len(), 2 * tail.service.len());
+        assert_eq!(of("response").unwrap(), window.requests.response);
+        assert_eq!(of("service").unwrap(), window.service);
+        assert_eq!(of(MACHINE_TAG).unwrap(), window.queue_delay);
+        assert_eq!(of("response@host1").unwrap().len(), 2 * window.service.len());
         assert_eq!(of("nothing"), None);
     }
 

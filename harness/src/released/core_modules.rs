@@ -75,12 +75,12 @@ pub mod interrupt {
 
 #[doc(hidden)]
 pub mod load {
+    pub use consensus_bench_load::ledger::RequestEnd as Ended;
     pub use consensus_bench_load::load::{
         ArrivalSchedule as Schedule, BlockCounts, ClosedLoop, ClosedLoopError, GeneratorShare as Share,
         IntervalRecord, LatencyPart as Part, OpenLoop, OtherGenerators as Others, OutsideStalls, Pacer,
-        PartOfPhase, PartTimes, PhaseRecord, Recorder, RequestEnd as Ended, RequestTracker as Book,
-        SpanTotals, Trace, Turns, Window, burn, burn_ns, drain, run_phase, run_phase_in_turns,
-        run_phase_with_others,
+        PartOfPhase, PartTimes, PhaseRecord, Recorder, RequestTracker as Book, SpanTotals, Trace, Turns,
+        burn, burn_ns,
     };
 
     pub mod encoded {
@@ -103,15 +103,15 @@ pub mod machine {
 #[doc(hidden)]
 pub mod measure {
     pub use consensus_bench_released::measure::{
-        disk_metrics, dissemination_metrics, disturbances, exact_metrics, fault_metrics,
-        fault_metrics_of_scenario, growth_fits, growth_metrics, latency_metrics, phase_metrics, read_metrics,
-        succession_metrics, virtual_disk_metrics, virtual_fault_metrics,
+        disk_metrics, disturbances, exact_metrics, fault_metrics, fault_metrics_of_scenario, growth_fits,
+        growth_metrics, latency_metrics, phase_metrics, read_metrics, succession_metrics,
+        virtual_disk_metrics, virtual_fault_metrics,
     };
     pub use consensus_bench_released::pair::{conduct_of_phase, derived_metrics};
     pub use consensus_bench_run::measure::{
-        ACHIEVED_AT_LEAST, Churn, DiskCycle, Dissemination, ExactRecord, FaultMarks, LagSums as Looks,
-        Latencies, LinkTimes, OF, RUN_DELAY_AT_MOST, Steadiness, Succession, conduct, fault_cycle,
-        generator_kept_up, interval, keep_one_timeline,
+        ACHIEVED_AT_LEAST, Churn, DiskCycle, ExactRecord, FaultMarks, LagSums as Looks, Latencies, LinkTimes,
+        OF, RUN_DELAY_AT_MOST, Succession, conduct, fault_cycle, generator_kept_up, interval,
+        keep_one_timeline,
     };
 }
 

@@ -35,8 +35,8 @@ pub fn dissemination_table(rows: &[&Row]) -> String {
     if table.is_empty() {
         return String::new();
     }
-    let legend = "How updates spread: the median time until an update reaches a share of the replicas, over the updates that\n\
-                  reached all replicas in time. Complete: the share of such updates, rounded down. Deliveries exclude the client's\n\
+    let legend = "How updates spread: the median time until an update reaches a share of the replicas. Complete: the share\n\
+                  of the updates that reached all replicas in time, rounded down. Deliveries exclude the client's\n\
                   own replica. A fifth of the replicas then crash and restart. Detected: the time until all others considered them\n\
                   failed, and the rate of false suspicions. Back: the time from the restart until an update reached all replicas.";
     format!("{}\n{legend}", table.terminal())
@@ -45,7 +45,7 @@ pub fn dissemination_table(rows: &[&Row]) -> String {
 fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {
     let value = |key: &Key| cell.metric(key).map(|metric| metric.value);
     let shown = |shown: Option<String>| shown.unwrap_or_else(|| NOTHING.into());
-    let time = |key: &Key| shown(value(key).map(|ns| quantity::in_unit(ns, "ns")));
+    let time = |key: &Key| shown(cell.number(key).map(|time| time.value_text()));
     let count = |key: &Key| shown(value(key).map(quantity::count));
     vec![
         protocol.into(),

@@ -132,7 +132,7 @@ fn format_count(cell: &ExactCell, key: &Key) -> Option<String> {
 }
 
 fn format_time(cell: &ExactCell, key: &Key) -> Option<String> {
-    cell.metric(key).map(|metric| quantity::in_unit(metric.value, "ns"))
+    Some(cell.number(key)?.short_text().replace(" (", "\n("))
 }
 
 /// Formats a number, followed by its ratio to the floor if it has one.

@@ -42,7 +42,7 @@ fn heading(row: &Row) -> String {
     let scenario = &row.plan;
     let about = if scenario.about.is_empty() { String::new() } else { format!(": {}", scenario.about) };
     let mut heading = format!("{}{about}\n{}", scenario.name, Layout::of(&[row]).conditions);
-    if let Some(phase) = scenario.measured_phase().and_then(|index| scenario.phases.get(index)) {
+    for phase in scenario.measured_phases() {
         let from = if phase.ramp.is_some() { "from " } else { "at " };
         let rate = quantity::count(phase.rate_per_s);
         heading += &format!("; {} {} s {from}{rate}/s", phase.kind.name(), phase.duration_s);

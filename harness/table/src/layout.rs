@@ -15,7 +15,8 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Arrivals;
 
 pub use loads::is_rising;
-pub(crate) use loads::{offered_rate_column, offered_rates};
+pub(crate) use loads::offered_rate_column;
+pub use loads::offered_rates;
 
 use crate::column::Column;
 

@@ -62,6 +62,7 @@ pub use {
     faults::fault_names,
     full::full_tables,
     grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table, table_numbers},
+    layout::offered_rates,
     layout::{Headline, Layout, is_rising},
     leaderless::{had_no_leader, leaderless_note},
     machines::machines_note,

@@ -1,14 +1,12 @@
 //! The note on the simulated machines that accompanies a table in virtual time.
 
-use consensus_bench_data::plan::{Deployment, Work};
+use consensus_bench_data::plan::Deployment;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::topology;
 
 use crate::{election_time_out, quantity};
 
-/// The number of commits per client that a closed loop needs for its rate to be accurate within 10 %.
-const MIN_COMMITS_PER_CLIENT: u64 = 10;
 const UNSHARED_LINKS_NOTE: &str = "Links do not share bandwidth, and client traffic uses none. This favours large clusters and \
                          protocols whose clients send to every replica; `[scenario.deployment]` gives each replica one network card";
 
@@ -29,7 +27,6 @@ pub fn machines_note(row: &Row) -> Option<String> {
         .map(|deployment| format!("Each replica has {}", describe_machine(deployment)))
         .chain(time_outs)
         .chain(not_modelled_note(row))
-        .chain(few_commits_warning(row))
         .chain(warning)
         .reduce(|one, other| format!("{one}. {other}"))
 }
@@ -43,18 +40,6 @@ fn not_modelled_note(row: &Row) -> Option<String> {
         has_reads.then_some("reads that a follower answers alone, so more replicas serve no more reads");
     let missing: Vec<_> = disk.into_iter().chain(reads).collect();
     (!missing.is_empty()).then(|| format!("Not modelled: {}", missing.join("; ")))
-}
-
-/// Returns a warning if too few commits were counted. When counting begins and ends, each client has a command in
-/// flight, so the relative error is up to clients ÷ commits.
-fn few_commits_warning(row: &Row) -> Option<String> {
-    let (Some(_), Work::Exact(plan)) = (&row.plan.deployment, &row.plan.work) else { return None };
-    let clients = *plan.clients.iter().max()? as u64;
-    (plan.commits < MIN_COMMITS_PER_CLIENT * clients).then(|| {
-        let error = 100 * clients / plan.commits.max(1);
-        let enough = MIN_COMMITS_PER_CLIENT * clients;
-        format!("Rates with {clients} clients may be off by {error} %: set `commits` to {enough} or more")
-    })
 }
 
 /// Describes the cores and the network card of a deployment's machines, and the regions of its clients.

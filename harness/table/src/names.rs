@@ -150,7 +150,7 @@ fn constant_rate_per_s(row: &Row) -> Option<f64> {
         Work::Load | Work::Latency | Work::Resources
             if row.plan.phases.iter().all(|phase| phase.ramp.is_none()) =>
         {
-            Some(row.plan.phases.get(row.plan.measured_phase()?)?.rate_per_s)
+            row.plan.constant_rate_per_s()
         }
         _ => None,
     }

@@ -108,7 +108,7 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
 fn overload_note(row: &Row, name: &str) -> Option<String> {
     /// With more than this share of a core, CPU time may be what limits the replicas.
     const BUSY_CORES: f64 = 0.5;
-    let phase = row.plan.phases.get(row.plan.measured_phase()?).filter(|phase| phase.ramp.is_none())?;
+    let offered_per_s = row.plan.measured_rate_per_s().filter(|_| row.plan.measured_ramp().is_none())?;
     let success =
         row.metric(metric::SUCCESS_RATIO).filter(|success| success.value < row.plan.target.success)?;
     let outcome = format!(
@@ -119,6 +119,8 @@ fn overload_note(row: &Row, name: &str) -> Option<String> {
         return Some(format!("{name}: only {outcome}"));
     }
     let cause = || {
+        // The average of several rates says nothing about the limit.
+        row.plan.constant_rate_per_s()?;
         let per_s = row.metric(metric::THROUGHPUT_PER_S)?.value;
         let cores = row.metric(metric::CPU_NS_PER_COMMIT)?.value * per_s / 1e9;
         let limit = match row.family.as_str() {
@@ -133,7 +135,7 @@ fn overload_note(row: &Row, name: &str) -> Option<String> {
             (per_s / 2.0).ceil()
         ))
     };
-    let offered = quantity::in_unit(phase.rate_per_s, "1/s");
+    let offered = quantity::in_unit(offered_per_s, "1/s");
     Some(format!("{name} can't sustain {offered}: {outcome}{}", cause().unwrap_or_default()))
 }
 

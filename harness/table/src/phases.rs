@@ -33,7 +33,9 @@ pub fn phases_table(rows: &[&Row]) -> String {
 fn cells(row: &Row, phase: &PhaseResult) -> Vec<String> {
     let metric = |key: &Key| phase.metrics.iter().find(|metric| metric.key == key);
     let count = |key: &Key| metric(key).map_or_else(|| NOTHING.into(), |one| quantity::count(one.value));
-    let time = |key: &Key| format_value(phase.headline(key).map(|metric| row.number_of(metric)));
+    let success = metric(metric::SUCCESS_RATIO).map(|success| success.value);
+    let time =
+        |key: &Key| format_value(phase.headline(key).map(|metric| row.number_with_success(metric, success)));
     let offered = phase.intervals.iter().map(|interval| interval.offered_per_s);
     let (low, high) =
         offered.fold((f64::INFINITY, 0.0), |(low, high): (f64, f64), rate| (low.min(rate), high.max(rate)));

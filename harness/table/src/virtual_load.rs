@@ -37,9 +37,7 @@ pub fn virtual_load_table(rows: &[&Row]) -> String {
     let columns = HEADS.len() - if is_deployed { 0 } else { DEPLOYMENT_COLUMNS };
     let mut table = Table::new(&HEADS[..columns]);
     table.add_rows(cells.into_iter().map(|row| row[..columns].to_vec()));
-    let legend = "Virtual time, with the scenario's costs of work. Times are measured at clients. In an open \
-                  loop, throughput counts\nrequests acknowledged before the last request was due, and \
-                  percentiles exclude timeouts.";
+    let legend = "Virtual time, with the scenario's costs of work. Times are measured at clients.";
     format!("{}\n{legend}", table.terminal())
 }
 
@@ -58,8 +56,8 @@ fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {
         cell.replicas.to_string(),
         load,
         shown(metric::THROUGHPUT_PER_S, "1"),
-        shown(metric::CLIENT_LATENCY_NS_P50, "ns"),
-        shown(metric::CLIENT_LATENCY_NS_P99, "ns"),
+        cell.number(metric::CLIENT_LATENCY_NS_P50).map_or(NOTHING.into(), |p50| p50.value_text()),
+        cell.number(metric::CLIENT_LATENCY_NS_P99).map_or(NOTHING.into(), |p99| p99.short_text()),
         shown(metric::COMMANDS_PER_PROPOSAL, "1"),
         shown(metric::MESSAGES_PER_COMMIT, "1"),
         [

@@ -46,7 +46,7 @@ fn served(timing: TimingUsed) -> (f64, ClusterConduct) {
         client_round_trip_ns: 0.0,
         replicas: Vec::new(),
     };
-    (record.latencies.count() as f64 / record.response_ns.len() as f64, conduct)
+    (record.summary().success, conduct)
 }
 
 #[test]

@@ -18,6 +18,7 @@ use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
+use crate::ledger::check_laws;
 use crate::place::{Place, text};
 
 const SEED: u64 = 1;
@@ -162,6 +163,7 @@ impl PreparedCase {
             row.safety
         );
         assert!(row.faults.iter().all(|fault| fault.not_measured.is_none()), "{:?}", row.faults);
+        check_laws(&row);
         Some(row)
     }
 

@@ -8,7 +8,7 @@ use crate::row::Row;
 /// the phase: a row that stalled for a while would be judged only by the time in which it ran.
 const MAX_DROPPED_SHARE: f64 = 0.1;
 
-/// Returns the metric's values in the blocks of the measured phase, pairing the blocks of both rows by offset. Returns
+/// Returns the metric's values in the blocks of the measured phases, pairing the blocks of both rows by offset. Returns
 /// `None` if blocks don't have the metric, or if the rows did not run under the same load, for example because an
 /// adaptive ramp diverged or the blocks differ.
 pub(super) fn pairs(first: &Row, second: &Row, key: &Key) -> Option<Vec<(f64, f64)>> {
@@ -18,19 +18,18 @@ pub(super) fn pairs(first: &Row, second: &Row, key: &Key) -> Option<Vec<(f64, f6
     let same_load = |(a, b): (&Interval, &Interval)| {
         (a.offered_per_s - b.offered_per_s).abs() <= 1e-9 * a.offered_per_s.abs()
     };
-    if first.len() != second.len() || !first.iter().zip(second).all(same_load) {
+    if first.len() != second.len() || !first.iter().zip(&second).all(same_load) {
         return None;
     }
     let usable = |value: &f64| *value > 0.0 && value.is_finite();
     let both = |(a, b)| Some(value(a).filter(usable)?).zip(value(b).filter(usable));
-    let pairs: Vec<(f64, f64)> = first.iter().zip(second).filter_map(both).collect();
+    let pairs: Vec<(f64, f64)> = first.iter().zip(&second).filter_map(both).collect();
     let left_out = first.len() - pairs.len();
     (left_out as f64 <= MAX_DROPPED_SHARE * first.len() as f64).then_some(pairs)
 }
 
-fn measured_blocks(row: &Row) -> Option<&[Interval]> {
-    let phase = row.phases.get(row.plan.measured_phase()?)?;
-    Some(&phase.intervals)
+fn measured_blocks(row: &Row) -> Option<Vec<Interval>> {
+    Some(row.measured_intervals().copied().collect::<Vec<_>>()).filter(|blocks| !blocks.is_empty())
 }
 
 /// A function that calculates a metric from one block.
@@ -42,9 +41,7 @@ fn block_metric(key: &Key) -> Option<BlockFn> {
         (metric::THROUGHPUT_PER_S, |block| Some(block.succeeded as f64 / block.duration_s)),
         (metric::RESPONSE_NS_P50, |block| Some(block.p50_ns as f64)),
         (metric::RESPONSE_NS_P99, |block| Some(block.p99_ns as f64)),
-        (metric::SUCCESS_RATIO, |block| {
-            Some(block.succeeded as f64 / (block.succeeded + block.failed) as f64)
-        }),
+        (metric::SUCCESS_RATIO, |block| Some(block.success())),
         (metric::CPU_NS_PER_COMMIT, |block| Some(block.cpu_ns? as f64 / block.succeeded as f64)),
         (metric::MESSAGES_PER_COMMIT, |block| Some(block.messages as f64 / block.succeeded as f64)),
         (metric::BYTES_PER_COMMIT, |block| Some(block.bytes as f64 / block.succeeded as f64)),

@@ -38,6 +38,7 @@ fn with_blocks(mut row: Row, p50_ns: &[u64]) -> Row {
         duration_s: 1.0,
         offered_per_s: 1_000.0,
         sent: 1_000,
+        answered: Some(1_000),
         succeeded: 1_000,
         failed: 0,
         mean_ns: *p50_ns as f64,

@@ -223,6 +223,7 @@ declare! {
     /// The metrics that exist only in virtual time. Virtual time also reports some of the metrics above.
     const VIRTUAL_ONLY;
 
+    CLIENT_LATENCY_NS_MEAN = descriptive("client_latency_ns_mean", "ns");
     CLIENT_LATENCY_NS_P50 = lower("client_latency_ns_p50", "ns").form(Percentile(5_000)).head("p50");
     CLIENT_LATENCY_NS_P99 = lower("client_latency_ns_p99", "ns").form(Percentile(9_900));
     LEADER_LATENCY_NS_P50 = lower("leader_latency_ns_p50", "ns").form(Percentile(5_000));

@@ -9,8 +9,9 @@ mod gaps;
 mod ramps;
 #[cfg(test)]
 mod tests;
+mod unanswered;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use consensus_bench_load::quantity::{NOTHING, format_bounds_with};
@@ -90,6 +91,8 @@ pub struct Number {
     pub follows: Vec<Knob>,
     /// Whether the number is the longest of several outages during one fault.
     pub recurs: bool,
+    /// The share of the requests that were answered, if the number is a time of theirs.
+    pub success: Option<f64>,
 }
 
 impl Number {
@@ -112,7 +115,14 @@ impl Number {
 
     fn unqualified(metric: &Metric) -> Number {
         let kind = if metric.class == Class::Exact { NumberKind::Exact } else { NumberKind::Measured };
-        Number { kind, metric: metric.clone(), reason: None, follows: Vec::new(), recurs: false }
+        Number {
+            kind,
+            metric: metric.clone(),
+            reason: None,
+            follows: Vec::new(),
+            recurs: false,
+            success: None,
+        }
     }
 
     fn into_bound(self, kind: NumberKind, value: f64, reason: &'static str) -> Number {
@@ -179,6 +189,14 @@ impl Number {
     /// Formats the number for a place without room for bounds. This is its value, or only its bounds if it
     /// [is wide](Number::is_wide), as in `800 µs to 23.0 ms`.
     pub fn short_text(&self) -> String {
+        self.followed_by_success(self.value_or_range_text())
+    }
+
+    fn followed_by_success(&self, text: String) -> String {
+        self.success_text().iter().fold(text, |text, success| format!("{text} ({success})"))
+    }
+
+    fn value_or_range_text(&self) -> String {
         let Metric { key, lower, upper, unit, .. } = &self.metric;
         let Some((lower, upper)) = lower.zip(*upper).filter(|_| self.is_wide()) else {
             return self.value_text();
@@ -213,7 +231,7 @@ impl Number {
     /// Formats the value and its bounds with a separator between them, such as a line break.
     pub fn text_with(&self, separator: &str) -> String {
         let bounds = self.bounds_text().map(|bounds| format!("{separator}{bounds}"));
-        self.value_text() + &bounds.unwrap_or_default()
+        self.followed_by_success(self.value_text() + &bounds.unwrap_or_default())
     }
 }
 
@@ -272,20 +290,28 @@ impl Row {
         !self.disturbed.is_empty() && metric.class != Class::Cpu && metric.unit != "bytes"
     }
 
-    /// Classifies a metric of this result or of one of its phases.
+    /// Classifies a metric of a phase, a step or a probe, whose requests had this success.
+    pub fn number_with_success(&self, metric: &Metric, success: Option<f64>) -> Number {
+        let success = success.map(|success| Metric::measured(metric::SUCCESS_RATIO, success, None, 1));
+        self.classify(metric, &|key| {
+            if key == metric::SUCCESS_RATIO { success.as_ref() } else { self.metric(key) }
+        })
+    }
+
+    /// Classifies a metric of this result.
     pub fn number_of(&self, metric: &Metric) -> Number {
-        self.classify(metric, &|key| self.metric(key).is_some())
+        self.classify(metric, &|key| self.metric(key))
     }
 
     /// Returns a function that works like [`number_of`](Row::number_of), but does not search the row's
     /// metrics at each call. Use it to classify all of them.
     #[doc(hidden)]
     pub fn classifier(&self) -> impl Fn(&Metric) -> Number {
-        let keys: BTreeSet<_> = self.metrics.iter().map(|metric| &metric.key).collect();
-        move |metric| self.classify(metric, &|key| keys.contains(key))
+        let by_key: BTreeMap<_, _> = self.metrics.iter().map(|metric| (&metric.key, metric)).collect();
+        move |metric| self.classify(metric, &|key| by_key.get(key).copied())
     }
 
-    fn classify(&self, metric: &Metric, has_metric: &dyn Fn(&Key) -> bool) -> Number {
+    fn classify<'a>(&self, metric: &Metric, find: &dyn Fn(&Key) -> Option<&'a Metric>) -> Number {
         let key = &metric.key;
         let of_fault = match key.part() {
             Part::Episode(name) => self.faults.iter().find(|fault| fault.fault == *name),
@@ -316,12 +342,13 @@ impl Row {
         let timeout_ns = self.plan.timeout_ms * 1e6;
         let is_percentile = matches!(key.quantity().form, Form::Percentile(_) | Form::CyclePercentile);
         // Histograms keep three digits.
-        let timed_out =
-            key.quantity().kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
+        let timed_out = matches!(key.quantity().kind, Kind::Response | Kind::Service)
+            && is_percentile
+            && metric.value >= 0.999 * timeout_ns;
         if timed_out && number.kind.is_value() && !matches!(self.plan.work, Work::Exact(_)) {
-            number =
-                number.into_bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
+            number = number.into_bound(NumberKind::AtLeast, timeout_ns, unanswered::UNANSWERED);
         }
+        number = number.with_success(find);
         if let Some(load) = self.plan.work.event_load().filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;
             if key.is(metric::RESPONSE_NS_P99_BEFORE) && samples / 100.0 < FEWEST_BEYOND {
@@ -332,7 +359,7 @@ impl Row {
             // A single generator's metric depends on the same knobs as the metric of the whole load.
             let key =
                 if matches!(key.part(), Part::Host(_)) { key.at(Part::Whole).shown() } else { key.shown() };
-            let follows = |knob: &Knob| has_metric(&key.with_doubled(Some(*knob)));
+            let follows = |knob: &Knob| find(&key.with_doubled(Some(*knob))).is_some();
             number.follows = Knob::ALL.into_iter().filter(follows).collect();
         }
         number
@@ -383,12 +410,10 @@ impl Row {
             && curve.iter().all(|point| !point.held || point.achieved_per_s <= metric.value)
     }
 
-    /// Returns whether the measured phase of an open loop ended without a backlog or failures.
+    /// Returns whether the measured phases of an open loop ended without a backlog or failures.
     fn kept_up(&self, success: f64) -> bool {
-        let phase = self.plan.measured_phase().and_then(|index| self.phases.get(index));
-        let intervals = phase.map_or(&[][..], |phase| &phase.intervals);
         let (sent, succeeded) =
-            intervals.iter().fold((0, 0), |sum, one| (sum.0 + one.sent, sum.1 + one.succeeded));
+            self.measured_intervals().fold((0, 0), |sum, one| (sum.0 + one.sent, sum.1 + one.succeeded));
         sent > 0 && success >= MIN_KEPT_UP_RATIO && succeeded as f64 >= MIN_KEPT_UP_RATIO * sent as f64
     }
 

@@ -90,7 +90,7 @@ impl Checker<'_> {
         }
         if work.needs_phases() {
             self.require(!scenario.phases.is_empty(), "phase", "[]", "at least one phase")?;
-            let measured = scenario.measured_phase().is_some();
+            let measured = scenario.measured_kind().is_some();
             self.require(measured, "phase", "none measured", "at least one `steady` or `stress` phase")?;
         } else {
             let none = scenario.phases.is_empty();

@@ -1,5 +1,6 @@
 //! The settings of a measurement: the table `[scenario.measure]`, and the tables of faults and hooks.
 
+use consensus_bench_load::ledger::MIN_SUCCESS_FOR_P99;
 use protocol_core::Behaviour;
 use schemars::JsonSchema;
 use serde::de::Error;
@@ -32,9 +33,10 @@ impl Default for Target {
 }
 
 impl Target {
-    /// Returns whether an interval with this p99 and success ratio meets the latency target.
+    /// Returns whether an interval with this p99 and success ratio meets the latency target. A p99 that is only
+    /// the time-out meets none, however short that is.
     pub fn holds(&self, p99_ns: u64, success: f64) -> bool {
-        p99_ns as f64 <= self.response_p99_ms * 1e6 && success >= self.success
+        p99_ns as f64 <= self.response_p99_ms * 1e6 && success >= self.success.max(MIN_SUCCESS_FOR_P99)
     }
 }
 
@@ -127,6 +129,21 @@ pub struct ExactPlan {
 
 fn is_zero(count: &usize) -> bool {
     *count == 0
+}
+
+impl ExactPlan {
+    /// Returns the number of requests that a closed loop of these clients counts: whole rounds, and at least ten. The
+    /// round in flight at each end of the count is then a small part of it.
+    pub fn closed_loop_requests(&self, clients: usize) -> u64 {
+        const MIN_ROUNDS: u64 = 10;
+        let clients = clients.max(1) as u64;
+        self.commits.div_ceil(clients).max(MIN_ROUNDS) * clients
+    }
+
+    /// Returns about how many commands such a loop commits in all, with its warm-up and a round at each end of the count.
+    pub fn closed_loop_commits(&self, clients: usize) -> u64 {
+        self.warm_up_commits + self.closed_loop_requests(clients) + 2 * clients as u64
+    }
 }
 
 impl Default for ExactPlan {

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 use super::SpanTotals;
 use crate::command_maker::CommandMaker;
+use crate::ledger::{Counts, Ledger, RequestOutcome, Tally};
 use crate::machine::CpuTimes;
 use crate::resources::thread_live_bytes;
 use crate::safety::{Journal, Registers};
@@ -63,8 +64,10 @@ struct Round {
     commands: CommandSource,
     acknowledged: IdSet,
     last_error: Option<SubmitError>,
-    /// The latencies of commands, if they were requested.
-    timed: Option<Latencies>,
+    /// The counts of the requests that ended without an answer.
+    unanswered: Counts,
+    /// The ledger of a round whose requests are timed, with the start of its clock.
+    timed: Option<(Ledger<Tally>, Instant)>,
     /// The total time in each part of the service time, if it was requested.
     spans: Option<SpanTotals>,
     /// The number of busy-loop iterations to run for every acknowledged command.
@@ -78,24 +81,6 @@ struct Round {
     journal: Journal,
     /// The number of steps in all journals so far. It orders them as a clock would, because all are taken under one lock.
     steps: u64,
-}
-
-/// The send times of commands, and the latencies of the acknowledged commands.
-#[derive(Default)]
-struct Latencies {
-    /// The id of the first command.
-    first: u64,
-    sent: Vec<Instant>,
-    took: Vec<Duration>,
-}
-
-impl Latencies {
-    fn record_acknowledgement(&mut self, id: CommandId) {
-        let index = id.0.checked_sub(self.first).and_then(|index| usize::try_from(index).ok());
-        if let Some(sent) = index.and_then(|index| self.sent.get(index)) {
-            self.took.push(sent.elapsed());
-        }
-    }
 }
 
 /// A guard that ends a round, also if it times out or is cancelled. Later answers then start no new command.
@@ -122,8 +107,9 @@ impl Round {
     fn next_command(&mut self, maker: &CommandMaker) -> Command {
         let id = CommandId(self.next_id);
         self.next_id += 1;
-        if let Some(timed) = &mut self.timed {
-            timed.sent.push(Instant::now());
+        if let Some((ledger, epoch)) = &mut self.timed {
+            let now_ns = epoch.elapsed().as_nanos() as u64;
+            ledger.send(now_ns, now_ns);
         }
         if self.registers.is_some() {
             let at = self.next_step();
@@ -156,12 +142,23 @@ impl Round {
             return None;
         }
         self.burn();
-        if let Some(timed) = &mut self.timed {
-            timed.record_acknowledgement(id);
-        }
+        self.time_answer(id, Ok(()));
         self.to_acknowledge = self.to_acknowledge.saturating_sub(1);
         self.to_send = self.to_send.checked_sub(1)?;
         Some(self.next_command(maker))
+    }
+
+    fn fail(&mut self, id: CommandId, error: SubmitError) {
+        self.record_answer(id, &Err(error));
+        self.time_answer(id, Err(error));
+        self.unanswered.end(RequestOutcome::of_error(error));
+        self.last_error = Some(error);
+    }
+
+    fn time_answer(&mut self, id: CommandId, answer: Result<(), SubmitError>) {
+        if let Some((ledger, epoch)) = &mut self.timed {
+            ledger.answer(id.0, epoch.elapsed().as_nanos() as u64, answer);
+        }
     }
 
     fn record_answer(&mut self, id: CommandId, outcome: &Result<Committed, SubmitError>) {
@@ -215,8 +212,8 @@ impl ClosedLoop {
         }
     }
 
-    /// Commits `commands` commands with `clients` requests in flight, and returns how long that took. Only acknowledged
-    /// commands count, so a refused command is replaced by another.
+    /// Commits `commands` commands with `clients` requests in flight, and returns how long that took. A command that
+    /// fails is replaced by another, and lowers the success in [`counts`](ClosedLoop::counts).
     pub async fn round(
         &self,
         clients: usize,
@@ -257,20 +254,26 @@ impl ClosedLoop {
         })
     }
 
-    /// Runs a round and also returns the latency of each command, which costs two clock readings per command.
+    /// Runs a round and also returns the tally of its requests, which costs two clock readings per command.
     pub async fn timed_round(
         &self,
         clients: usize,
         commands: u64,
         timeout: Duration,
-    ) -> Result<(Duration, Vec<Duration>), ClosedLoopError> {
-        {
-            let mut round = self.shared.round();
-            round.timed = Some(Latencies { first: round.next_id, ..Latencies::default() });
-        }
+    ) -> Result<(Duration, Tally), ClosedLoopError> {
+        let mut ledger = Ledger::new(Some(self.shared.deadline), self.submitted());
+        let window = ledger.begin_window(Some(Tally::default()));
+        self.shared.round().timed = Some((ledger, Instant::now()));
         let ended = self.round(clients, commands, timeout).await;
         let timed = self.shared.round().timed.take();
-        ended.map(|took| (took, timed.map(|timed| timed.took).unwrap_or_default()))
+        Ok((ended?, timed.map(|(mut ledger, _)| ledger.take(window)).unwrap_or_default()))
+    }
+
+    /// Returns the counts of all requests so far.
+    pub fn counts(&self) -> Counts {
+        let round = self.shared.round();
+        let answered = round.acknowledged.len();
+        Counts { due: round.next_id, answered, arrived: answered, ..round.unanswered }
     }
 
     /// Adds `iterations` of a busy loop to every command acknowledged from now on, on the thread that answers it. This
@@ -359,11 +362,13 @@ impl Clients {
 impl Answers for Clients {
     fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>) {
         let mut round = self.round();
-        let Ok(committed) = outcome else {
-            round.record_answer(id, &outcome);
-            round.last_error = outcome.err();
-            drop(round);
-            return self.submit_after_pause(id);
+        let committed = match outcome {
+            Ok(committed) => committed,
+            Err(error) => {
+                round.fail(id, error);
+                drop(round);
+                return self.submit_after_pause(id);
+            }
         };
         let next = round.acknowledge(id, committed, &self.maker);
         self.release(round);
@@ -417,6 +422,28 @@ mod tests {
 
     use super::super::holding::Holding;
     use super::*;
+
+    #[test]
+    fn a_replaced_command_counts_with_the_time_out() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let cluster = Arc::new(Holding::default());
+        let timeout = Duration::from_secs(60);
+        let clients = ClosedLoop::new(cluster.clone(), runtime.handle().clone(), 8, timeout, None);
+        runtime.spawn(async move {
+            let committed = Committed { slot: Slot(0), output: 0, phases: Phases::default() };
+            for outcome in [Err(SubmitError::Unavailable), Ok(committed)] {
+                while locked(&cluster.0).is_empty() {
+                    tokio::time::sleep(PAUSE_AFTER_FAILURE).await;
+                }
+                let request = locked(&cluster.0).remove(0);
+                request.reply.answer(outcome);
+            }
+        });
+        let (_, tally) = runtime.block_on(clients.timed_round(1, 1, timeout)).unwrap();
+        let summary = tally.summary(1);
+        assert_eq!((summary.success, summary.p99_ns), (0.5, 60e9));
+        assert_eq!(clients.counts(), tally.counts);
+    }
 
     #[test]
     fn answers_after_a_timeout_start_no_command_and_complete_no_other_round() {

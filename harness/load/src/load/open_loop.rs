@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hdrhistogram::Histogram;
 use protocol_core::{Answers, Cluster, CommandSource, Observation, Reply, Request};
 
 use super::outlet::Outlet;
+use super::phase_record::{SentInterval, SentPhase};
 use super::tracker::RequestTracker;
 use super::{ArrivalSchedule, OtherGenerators, Pacer};
 use crate::interrupt;
+use crate::ledger::{Counts, WindowId};
 use crate::machine::{CpuTimes, run_delay_ns};
 use crate::phase::{Arrivals, Phase, PhaseKind, Ramp};
 use crate::progress::Progress;
-use crate::recorder::Recorder;
-use crate::resources::{HeapCounts, HeapSpent};
+use crate::resources::HeapCounts;
 
 /// The number of intervals in a phase without a ramp. The statistics treat each interval as a block.
 const DEFAULT_INTERVALS: f64 = 12.0;
@@ -40,39 +40,8 @@ const RAMP_UP_ABOVE: f64 = 0.95;
 const RAMP_DOWN_BELOW: f64 = 0.8;
 /// The ramp of a stress phase ends after this many overloaded intervals in a row.
 const MAX_OVERLOADED_INTERVALS: usize = 3;
-
-/// The measurements of one interval.
-pub struct IntervalRecord {
-    /// The start, in nanoseconds since the run's epoch.
-    pub start_ns: u64,
-    /// The length in nanoseconds.
-    pub duration_ns: u64,
-    /// The time span of the schedule that was sent. It is less than the length if the generator fell behind.
-    pub covered_ns: u64,
-    /// The offered rate in requests per second.
-    pub offered_per_s: f64,
-    /// The outcomes and latencies of the requests.
-    pub recorder: Recorder,
-    /// The cluster's state at the start and at the end.
-    pub observed: (Observation, Observation),
-    /// The CPU time spent, or `None` if the system does not report it. The thread time is the sending thread's.
-    pub cpu: Option<CpuTimes>,
-    /// The heap use, or `None` without a counting allocator. The thread counts are the sending thread's.
-    pub heap: Option<HeapSpent>,
-}
-
-/// The measurements of one phase.
-pub struct PhaseRecord {
-    /// The intervals of the phase.
-    pub intervals: Vec<IntervalRecord>,
-    /// The requests that ended after the phase had stopped sending.
-    pub tail: Option<Recorder>,
-    /// The delay from each request's due time to its send time, in nanoseconds.
-    pub lateness: Histogram<u64>,
-    /// The time that this process's runnable threads waited for a core, divided by the phase's duration, or `None` if
-    /// the system does not report it.
-    pub run_delay_ratio: Option<f64>,
-}
+/// The most records of intervals that are allocated before a phase, so that no interval begins with a page fault.
+const MAX_SPARE_RECORDERS: usize = 128;
 
 /// The inputs of an open-loop phase.
 pub struct OpenLoop<'a> {
@@ -112,21 +81,6 @@ pub trait Turns {
     fn wait(&mut self);
 }
 
-/// Runs one phase on this thread. If the run is interrupted, returns early with the measurements so far.
-pub fn run_phase(pacer: &Pacer, load: &OpenLoop<'_>, phase: &Phase) -> PhaseRecord {
-    run_phase_in_turns(pacer, load, phase, None)
-}
-
-/// Runs one phase, alternating with other loads if `turns` is given.
-pub fn run_phase_in_turns(
-    pacer: &Pacer,
-    load: &OpenLoop<'_>,
-    phase: &Phase,
-    turns: Option<&mut dyn Turns>,
-) -> PhaseRecord {
-    run(pacer, load, phase, turns, None, None)
-}
-
 /// The most requests of an interval that may take longer than a response time.
 #[derive(Clone, Copy, Debug)]
 pub struct SlowLimit {
@@ -136,142 +90,100 @@ pub struct SlowLimit {
     pub requests: u64,
 }
 
-/// Runs one phase on this thread, and ends it once more requests were slow than `limit` allows.
-pub fn run_phase_within(pacer: &Pacer, load: &OpenLoop<'_>, phase: &Phase, limit: SlowLimit) -> PhaseRecord {
-    run(pacer, load, phase, None, None, Some(limit))
+/// Whatever has a say in a phase besides its plan.
+pub enum Control<'a> {
+    /// Nothing.
+    Alone,
+    /// Other loads, with which this one takes turns.
+    InTurns(&'a mut dyn Turns),
+    /// Other generators of the same load. The tracker determines which requests this one sends.
+    WithOthers(&'a mut dyn OtherGenerators),
+    /// A limit of slow requests, which ends the phase.
+    Within(SlowLimit),
+    /// A function that sees each interval at its end, and returns the next one's rate, or `None` to end the phase. The
+    /// schedule goes on meanwhile.
+    Steered(&'a mut dyn FnMut(&SentInterval) -> Option<f64>),
 }
 
-/// Runs one phase as one of several generators. The tracker determines which requests this generator sends.
-pub fn run_phase_with_others(
-    pacer: &Pacer,
-    load: &OpenLoop<'_>,
-    phase: &Phase,
-    others: &mut dyn OtherGenerators,
-) -> PhaseRecord {
-    run(pacer, load, phase, None, Some(others), None)
-}
-
-fn run(
-    pacer: &Pacer,
-    load: &OpenLoop<'_>,
-    phase: &Phase,
-    mut turns: Option<&mut dyn Turns>,
-    mut others: Option<&mut dyn OtherGenerators>,
-    slow_limit: Option<SlowLimit>,
-) -> PhaseRecord {
+/// Sends one phase on this thread, and returns without waiting for its last requests. If the run is interrupted, returns
+/// early with the intervals so far.
+pub fn run_phase(pacer: &Pacer, load: &OpenLoop<'_>, phase: &Phase, mut control: Control<'_>) -> SentPhase {
     let mut intervals = Intervals::for_phase(phase);
     if load.book.is_shared() {
         // All generators must end together, so the phase is not extended for stalls.
         intervals.max_count = intervals.planned;
     }
     load.progress.phase(phase.kind.name(), Duration::from_secs_f64(phase.duration_s));
-    // Preallocate the recorders, so that no interval begins with a page fault.
-    let mut spare: Vec<Recorder> = (0..=intervals.planned).map(|_| Recorder::new(load.timeout)).collect();
-    let mut fresh = || spare.pop().unwrap_or_else(|| Recorder::new(load.timeout));
-    load.book.reserve_windows(intervals.planned + 1);
+    let spare_count = MAX_SPARE_RECORDERS.min(intervals.planned + 1);
+    let mut spare: Vec<_> = (0..spare_count).map(|_| load.book.new_recorder()).collect();
+    let mut begin_window = || load.book.begin_window(spare.pop().unwrap_or_else(|| load.book.new_recorder()));
     load.book.connect(load.outlet());
-    let mut sender = Sender {
-        pacer,
-        load,
-        commands: CommandSource::default(),
-        schedule: ArrivalSchedule::new(load.arrivals, phase.rate_per_s, 0.0, load.seed),
-        origin_ns: 0,
-        due: 0,
-        // Loads that take turns, and generators that share a load, must end together.
-        stop_check_ns: if turns.is_none() && others.is_none() { Some(0) } else { None },
-        slow_limit,
-        is_stopped: false,
-        lateness: Recorder::new(load.timeout).queue_delay,
-    };
-    let mut records: Vec<IntervalRecord> = Vec::with_capacity(intervals.planned);
-    let mut rate = phase.rate_per_s;
-    let mut overloaded = 0;
+    let mut records: Vec<SentInterval> = Vec::with_capacity(intervals.planned);
+    let mut ramp = RampState { rate_per_s: phase.rate_per_s, overloaded: 0 };
     let run_delay = run_delay_ns();
-    let mut start = Snapshot::now(pacer, load);
+    let mut sender = Sender::start(pacer, load, phase, &control);
+    let phase_start_ns = sender.origin_ns;
     let mut waited_for_turns_ns = 0;
-    sender.origin_ns = start.at_ns;
-    let phase_start_ns = start.at_ns;
-    load.book.turn(fresh());
+    let mut window = begin_window();
     while records.len() < intervals.planned || intervals.needs_extension(&records, load.book) {
         // A warm-up takes a single turn, because its results are not used.
-        if let Some(turns) = turns.as_mut().filter(|_| phase.kind != PhaseKind::WarmUp || records.is_empty())
+        if let Control::InTurns(turns) = &mut control
+            && (phase.kind != PhaseKind::WarmUp || records.is_empty())
         {
             if intervals.wait_until_idle(pacer, load.book) {
                 load.book.rest(true);
                 turns.wait();
                 load.book.rest(false);
             }
-            let now = Snapshot::now(pacer, load);
-            // The schedule is paused during the wait.
-            sender.origin_ns += now.at_ns - start.at_ns;
-            waited_for_turns_ns += now.at_ns - start.at_ns;
-            start = now;
+            waited_for_turns_ns += sender.resume();
         }
-        let (from_ns, to_ns) = intervals.bounds(records.len());
-        sender.schedule.go_on(rate, to_ns);
-        let covered_ns = sender.send(from_ns, to_ns);
-        if !sender.should_stop() {
-            serve_backlog(pacer, load.book, sender.origin_ns + to_ns);
-            pacer.sleep_until(sender.origin_ns + to_ns);
-        }
-        load.book.give_up_overdue();
-        let recorder = load.book.turn(fresh());
-        let end = Snapshot::now(pacer, load);
-        sender.shift_if_late(end.at_ns, from_ns, to_ns);
-        let asked = (recorder.succeeded, recorder.sent + recorder.shed);
-        load.progress.interval(rate, &recorder, end.at_ns - start.at_ns);
-        load.progress.led_by(end.observed.leader);
-        records.push(IntervalRecord {
-            start_ns: start.at_ns,
-            duration_ns: end.at_ns - start.at_ns,
-            covered_ns,
-            offered_per_s: rate,
-            recorder,
-            observed: (start.observed, end.observed.clone()),
-            cpu: end.cpu.zip(start.cpu).map(|(now, before)| now - before),
-            heap: end.heap.zip(start.heap).map(|(now, before)| now - before),
-        });
-        start = end;
-        if sender.should_stop() {
+        let bounds = intervals.bounds(records.len());
+        let covered_ns = sender.send_interval(ramp.rate_per_s, bounds);
+        let ended = std::mem::replace(&mut window, begin_window());
+        let (interval, meanwhile) = sender.end_interval(ended, ramp.rate_per_s, covered_ns, bounds);
+        let is_last = records.len() + 1 == intervals.max_count;
+        let goes_on = match &mut control {
+            Control::Steered(steer) => steer(&interval).map(|rate| ramp.rate_per_s = rate).is_some(),
+            _ if is_last || sender.should_stop() => false,
+            Control::WithOthers(others) if is_adaptive(phase) => {
+                let all = others.sum((meanwhile.arrived, meanwhile.due));
+                sender.resume();
+                ramp.step(phase, all)
+            }
+            _ => ramp.step(phase, (meanwhile.arrived, meanwhile.due)),
+        };
+        records.push(interval);
+        if !goes_on || sender.should_stop() {
             break;
         }
-        let adapts =
-            phase.ramp.filter(|ramp| ramp.increment_per_s != 0.0 && records.len() < intervals.max_count);
-        let mut succeeded = success_ratio(asked);
-        if let (Some(others), Some(_)) = (&mut others, adapts) {
-            succeeded = success_ratio(others.sum(asked));
-            let now = Snapshot::now(pacer, load);
-            // The schedule is paused during the wait.
-            sender.origin_ns += now.at_ns - start.at_ns;
-            start = now;
-        }
-        // A stress phase that backed off would stay near the capacity and leave no backlog to recover from.
-        let rises_until_broken = phase.kind == PhaseKind::Stress && adapts.is_some();
-        overloaded = if rises_until_broken && succeeded <= RAMP_UP_ABOVE { overloaded + 1 } else { 0 };
-        if overloaded == MAX_OVERLOADED_INTERVALS {
-            break;
-        }
-        rate = next_rate(rate, phase.ramp, if rises_until_broken { 1.0 } else { succeeded });
     }
-    if phase.kind == PhaseKind::WarmUp {
-        load.book.end_warm_up();
-    }
+    load.book.discard(window);
     let waited = run_delay_ns().zip(run_delay).map(|(after, before)| after.saturating_sub(before));
     let elapsed = (pacer.now_ns() - phase_start_ns).saturating_sub(waited_for_turns_ns).max(1);
-    PhaseRecord {
-        intervals: records,
-        tail: None,
-        lateness: sender.lateness,
-        run_delay_ratio: waited.map(|waited| waited as f64 / elapsed as f64),
-    }
+    SentPhase { intervals: records, run_delay_ratio: waited.map(|waited| waited as f64 / elapsed as f64) }
 }
 
-/// Waits until every request has been answered or has timed out. After Ctrl-C it waits only briefly.
-pub fn drain(pacer: &Pacer, tracker: &RequestTracker) {
-    const GRACE: Duration = Duration::from_millis(300);
-    while tracker.open() > 0 && !interrupt::is_overdue(GRACE) {
-        pacer.sleep_until(pacer.now_ns() + 1_000_000);
-        tracker.give_up_overdue();
+fn is_adaptive(phase: &Phase) -> bool {
+    phase.ramp.is_some_and(|ramp| ramp.increment_per_s != 0.0)
+}
+
+/// The rate of a phase's next interval.
+struct RampState {
+    rate_per_s: f64,
+    /// The number of overloaded intervals in a row.
+    overloaded: usize,
+}
+
+impl RampState {
+    /// Moves on by the answers that arrived and the requests that were due in an interval. Returns whether the phase goes on.
+    fn step(&mut self, phase: &Phase, (arrived, due): (u64, u64)) -> bool {
+        // The share reveals a growing backlog long before the first time-out.
+        let pace = if due == 0 { 1.0 } else { arrived as f64 / due as f64 };
+        // A stress phase that backed off would stay near the capacity and leave no backlog to recover from.
+        let rises_until_broken = phase.kind == PhaseKind::Stress && is_adaptive(phase);
+        self.overloaded = if rises_until_broken && pace <= RAMP_UP_ABOVE { self.overloaded + 1 } else { 0 };
+        self.rate_per_s = next_rate(self.rate_per_s, phase.ramp, if rises_until_broken { 1.0 } else { pace });
+        self.overloaded < MAX_OVERLOADED_INTERVALS
     }
 }
 
@@ -348,11 +260,10 @@ impl Intervals {
     }
 
     /// Returns whether the phase should be extended: too much of it was stalled, and the limit is not yet reached.
-    fn needs_extension(&self, records: &[IntervalRecord], tracker: &RequestTracker) -> bool {
+    fn needs_extension(&self, records: &[SentInterval], tracker: &RequestTracker) -> bool {
         let wanted_ns = MIN_UNSTALLED_SHARE * self.length_ns * self.planned as f64;
-        let calm = |record: &IntervalRecord| {
-            record.duration_ns - tracker.stalled_ns(record.start_ns, record.start_ns + record.duration_ns)
-        };
+        let calm =
+            |record: &SentInterval| record.duration_ns - tracker.stalled_ns(record.start_ns, record.end_ns());
         !interrupt::requested()
             && records.len() < self.max_count
             && (records.iter().map(calm).sum::<u64>() as f64) < wanted_ns
@@ -373,10 +284,85 @@ struct Sender<'a> {
     stop_check_ns: Option<u64>,
     slow_limit: Option<SlowLimit>,
     is_stopped: bool,
-    lateness: Histogram<u64>,
+    /// The readings at the start of the current interval.
+    start: Snapshot,
+    /// The ledger's total at the end of the previous interval.
+    counted: Counts,
 }
 
-impl Sender<'_> {
+impl<'a> Sender<'a> {
+    fn start(pacer: &'a Pacer, load: &'a OpenLoop<'a>, phase: &Phase, control: &Control<'_>) -> Self {
+        let start = Snapshot::now(pacer, load);
+        // Loads that take turns, and generators that share a load, must end together.
+        let is_alone = !matches!(control, Control::InTurns(_) | Control::WithOthers(_));
+        Sender {
+            pacer,
+            load,
+            commands: CommandSource::default(),
+            schedule: ArrivalSchedule::new(load.arrivals, phase.rate_per_s, 0.0, load.seed),
+            origin_ns: start.at_ns,
+            due: 0,
+            stop_check_ns: is_alone.then_some(0),
+            slow_limit: if let Control::Within(limit) = control { Some(*limit) } else { None },
+            is_stopped: false,
+            start,
+            counted: load.book.total(),
+        }
+    }
+
+    /// Begins the current interval anew after a wait, during which the schedule is paused. Returns the wait's length.
+    fn resume(&mut self) -> u64 {
+        let now = Snapshot::now(self.pacer, self.load);
+        let waited_ns = now.at_ns - self.start.at_ns;
+        self.origin_ns += waited_ns;
+        self.start = now;
+        waited_ns
+    }
+
+    /// Sends an interval, and returns at its end with the time span of the schedule that was sent.
+    fn send_interval(&mut self, rate_per_s: f64, (from_ns, to_ns): (u64, u64)) -> u64 {
+        self.schedule.go_on(rate_per_s, to_ns);
+        let covered_ns = self.send(from_ns, to_ns);
+        if !self.should_stop() {
+            serve_backlog(self.pacer, self.load.book, self.origin_ns + to_ns);
+            self.pacer.sleep_until(self.origin_ns + to_ns);
+        }
+        self.load.book.give_up_overdue();
+        covered_ns
+    }
+
+    /// Returns the record of the interval that has just ended, and what the ledger has counted during it.
+    fn end_interval(
+        &mut self,
+        window: WindowId,
+        offered_per_s: f64,
+        covered_ns: u64,
+        (from_ns, to_ns): (u64, u64),
+    ) -> (SentInterval, Counts) {
+        let load = self.load;
+        let total = load.book.total();
+        let meanwhile = total - std::mem::replace(&mut self.counted, total);
+        let start = std::mem::replace(&mut self.start, Snapshot::now(self.pacer, load));
+        self.shift_if_late(self.start.at_ns, from_ns, to_ns);
+        let end = &self.start;
+        let duration_ns = end.at_ns - start.at_ns;
+        if let Some(so_far) = load.book.summary_so_far(window, duration_ns) {
+            load.progress.interval(offered_per_s, so_far, meanwhile);
+        }
+        load.progress.led_by(end.observed.leader);
+        let interval = SentInterval {
+            start_ns: start.at_ns,
+            duration_ns,
+            covered_ns,
+            offered_per_s,
+            window,
+            observed: (start.observed, end.observed.clone()),
+            cpu: end.cpu.zip(start.cpu).map(|(now, before)| now - before),
+            heap: end.heap.zip(start.heap).map(|(now, before)| now - before),
+        };
+        (interval, meanwhile)
+    }
+
     /// Sends the requests that are due in an interval, on time or as soon as possible. Stops after twice the interval's
     /// length, so that a rate beyond the generator's capacity cannot make the run endless. Returns the time span of the
     /// schedule that was sent, in nanoseconds.
@@ -391,7 +377,7 @@ impl Sender<'_> {
             stop_check_ns,
             slow_limit,
             is_stopped,
-            lateness,
+            ..
         } = self;
         let answers: Arc<dyn Answers> = load.book.clone();
         // Read these once, not for every command, because the tracker is in the cache of the answering core.
@@ -461,7 +447,7 @@ impl Sender<'_> {
                 )
             }));
             requests.drain(..).for_each(|request| load.cluster.submit(request));
-            burst.drain(..).for_each(|intended| lateness.saturating_record(now.saturating_sub(intended)));
+            burst.clear();
             spin.iter().for_each(|spin| spin.mark_handed_over());
             load.book.check_operations();
         }
@@ -481,15 +467,6 @@ impl Sender<'_> {
             self.origin_ns += late_ns;
         }
     }
-}
-
-/// Returns the share of due requests that succeeded within the interval. This reveals a growing backlog long before the
-/// first timeout.
-fn success_ratio((succeeded, due): (u64, u64)) -> f64 {
-    if due == 0 {
-        return 1.0;
-    }
-    (succeeded as f64 / due as f64).min(1.0)
 }
 
 fn next_rate(rate: f64, ramp: Option<Ramp>, success: f64) -> f64 {
@@ -520,9 +497,9 @@ mod tests {
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: 60.0 });
         let phase =
             Phase { kind: PhaseKind::Stress, duration_s: 60.0, rate_per_s: 1e3, ramp, requests: None };
-        let record =
-            run_phase_within(&pacer, &load, &phase, SlowLimit { response_ns: 1_000_000, requests: 10 });
-        assert!((11..60_000).contains(&record.intervals[0].recorder.sent));
+        let limit = SlowLimit { response_ns: 1_000_000, requests: 10 };
+        let record = book.settle(&pacer, run_phase(&pacer, &load, &phase, Control::Within(limit)));
+        assert!((11..60_000).contains(&record.intervals[0].counts().due));
     }
 
     #[test]
@@ -542,7 +519,7 @@ mod tests {
         let committed = Committed { slot: Slot(0), output: 0, phases: Phases::default() };
         // A silent cluster is not overloaded, so this one answers a single request after each phase.
         while !book.has_backlog() && book.submitted() < MAX_REQUESTS {
-            run_phase(&pacer, &load, &phase);
+            run_phase(&pacer, &load, &phase, Control::Alone);
             let oldest = locked(&stuck.0).remove(0);
             oldest.reply.answer(Ok(committed));
         }

@@ -1,13 +1,10 @@
 //! Splits one load among several generators, and merges their measurements.
 
-use std::time::Duration;
-
-use hdrhistogram::Histogram;
 use protocol_core::CommandId;
 use serde::{Deserialize, Serialize};
 
-use super::{OutsideStalls, PhaseRecord, Recorder};
-use crate::recorder::add_histogram;
+use super::phase_record::{IntervalRecord, PhaseRecord};
+use crate::recorder::Recorder;
 
 /// The part of a load that one generator sends. All generators compute the same schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,15 +51,12 @@ pub trait OtherGenerators {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct PartOfPhase {
     intervals: Vec<GeneratorInterval>,
-    tail: Option<Recorder>,
-    #[serde(with = "crate::recorder::encoded")]
-    lateness: Histogram<u64>,
     run_delay_ratio: Option<f64>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 struct GeneratorInterval {
-    recorder: Recorder,
+    window: Recorder,
     /// The share of the schedule that was sent.
     covered: f64,
     /// The CPU time of the sending thread.
@@ -70,24 +64,21 @@ struct GeneratorInterval {
 }
 
 impl PartOfPhase {
-    /// Returns the response times of each interval, followed by those of requests that ended after the last interval.
-    pub fn responses(&self) -> Vec<Histogram<u64>> {
-        let recorders = self.intervals.iter().map(|interval| &interval.recorder).chain(&self.tail);
-        recorders.map(|recorder| recorder.response.clone()).collect()
+    /// Returns the records of the intervals' requests.
+    pub fn windows(&self) -> impl Iterator<Item = &Recorder> {
+        self.intervals.iter().map(|interval| &interval.window)
     }
 }
 
 impl From<PhaseRecord> for PartOfPhase {
     fn from(record: PhaseRecord) -> Self {
-        let part = |interval: super::IntervalRecord| GeneratorInterval {
+        let part = |interval: IntervalRecord| GeneratorInterval {
             covered: interval.covered_ns as f64 / interval.duration_ns.max(1) as f64,
             cpu_ns: interval.cpu.map_or(0, |cpu| cpu.thread_ns),
-            recorder: interval.recorder,
+            window: interval.window,
         };
         PartOfPhase {
             intervals: record.intervals.into_iter().map(part).collect(),
-            tail: record.tail,
-            lateness: record.lateness,
             run_delay_ratio: record.run_delay_ratio,
         }
     }
@@ -96,7 +87,7 @@ impl From<PhaseRecord> for PartOfPhase {
 impl PhaseRecord {
     /// Merges the sending generators' measurements into the observer's record by adding the histograms. Intervals begin
     /// at the same points of the schedule in all generators.
-    pub fn together(mut self, parts: Vec<PartOfPhase>, timeout: Duration) -> Self {
+    pub fn together(mut self, parts: Vec<PartOfPhase>) -> Self {
         let generators = parts.len().max(1) as f64;
         for interval in &mut self.intervals {
             interval.covered_ns = 0;
@@ -108,7 +99,7 @@ impl PhaseRecord {
         for part in parts {
             let mut theirs = part.intervals.into_iter();
             for (interval, theirs) in self.intervals.iter_mut().zip(theirs.by_ref()) {
-                interval.recorder.add(&theirs.recorder);
+                interval.window.add(theirs.window);
                 interval.covered_ns += (theirs.covered * interval.duration_ns as f64 / generators) as u64;
                 if let Some(cpu) = &mut interval.cpu {
                     cpu.thread_ns += theirs.cpu_ns;
@@ -116,27 +107,13 @@ impl PhaseRecord {
                 }
             }
             // A generator that was interrupted slightly later than the observer has an extra interval.
-            let rest = theirs.map(|interval| interval.recorder).chain(part.tail);
-            let tail = self.tail.get_or_insert_with(|| Recorder::new(timeout));
-            rest.for_each(|recorder| tail.add(&recorder));
-            add_histogram(&mut self.lateness, &part.lateness);
+            if let Some(last) = self.intervals.last_mut() {
+                theirs.for_each(|extra| last.window.add(extra.window));
+            }
             let delays = self.run_delay_ratio.into_iter().chain(part.run_delay_ratio);
             self.run_delay_ratio = delays.reduce(f64::max);
         }
         self
-    }
-}
-
-impl OutsideStalls {
-    /// Merges the windows of two generators.
-    pub fn together(mut mine: Vec<OutsideStalls>, theirs: Vec<OutsideStalls>) -> Vec<OutsideStalls> {
-        let mut theirs = theirs.into_iter();
-        for (window, theirs) in mine.iter_mut().zip(theirs.by_ref()) {
-            add_histogram(&mut window.response, &theirs.response);
-            window.left_out += theirs.left_out;
-        }
-        mine.extend(theirs);
-        mine
     }
 }
 

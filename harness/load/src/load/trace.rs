@@ -2,6 +2,8 @@
 
 use protocol_core::simulation::Route;
 
+use crate::ledger::RequestEnd;
+
 /// A request with its acknowledgement, which is binding even after the timeout. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SentRequest {
@@ -22,17 +24,6 @@ impl SentRequest {
     }
 }
 
-/// The end of one request, in nanoseconds since the tracker's epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RequestEnd {
-    /// The time at which the request was due.
-    pub intended_ns: u64,
-    /// The time at which the request was answered or timed out.
-    pub ended_ns: u64,
-    /// Whether the request was acknowledged.
-    pub acknowledged: bool,
-}
-
 /// The ends of requests, in chronological order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
@@ -43,7 +34,8 @@ pub struct Trace {
 }
 
 impl Trace {
-    pub(super) fn record(&mut self, end: RequestEnd, is_read: bool) {
+    /// Adds the next request that ended.
+    pub fn record(&mut self, end: RequestEnd, is_read: bool) {
         if is_read { &mut self.reads } else { &mut self.writes }.push(end);
     }
 

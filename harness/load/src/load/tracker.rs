@@ -1,132 +1,48 @@
-//! Tracks every request from when it is sent until it is answered or times out, and records its outcome.
+//! Keeps the ledger of an open loop in real time, which the sending thread shares with the threads that answer.
 
-use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use hdrhistogram::Histogram;
-use protocol_core::{Answers, Backlog, CommandId, Committed, IdSet, ReplicaId, SubmitError, locked};
+use protocol_core::{Answers, Backlog, CommandId, Committed, IdSet, Phases, ReplicaId, SubmitError, locked};
 
 use super::outlet::Outlet;
-use super::outside_stalls::{OutsideStalls, Response, StallWindows};
+use super::phase_record::{IntervalRecord, PhaseRecord, SentPhase};
 use super::share::GeneratorShare;
-use super::trace::{RequestEnd, SentRequest, Trace};
+use super::trace::{SentRequest, Trace};
 use crate::command_maker::{CommandMaker, PayloadSizes};
+use crate::interrupt;
+use crate::ledger::{Counts, Ended, Ledger, Summary, WindowId};
 use crate::machine::CpuTimes;
+use crate::machine::stall_watch::wait_until_caught_up;
 use crate::machine::stalls::{Stalls, stalled_ns};
-use crate::recorder::{Recorder, new_histogram};
+use crate::pacer::Pacer;
+use crate::recorder::{OutsideStalls, Recorder, new_histogram};
 use crate::safety::{Journal, Registers};
 use crate::spin::Spin;
 
-/// The times of the requests in flight, indexed by consecutive ids.
-#[derive(Debug, Default)]
-pub struct Window {
-    first: u64,
-    /// The due time and the send time in nanoseconds, or `None` once the request has ended.
-    slots: VecDeque<Option<(u64, u64)>>,
-    open: usize,
-}
-
-impl Window {
-    fn push(&mut self, intended: u64, sent: u64) -> CommandId {
-        self.slots.push_back(Some((intended, sent)));
-        self.open += 1;
-        CommandId(self.first + self.slots.len() as u64 - 1)
-    }
-
-    fn take(&mut self, id: CommandId) -> Option<(u64, u64)> {
-        let index = id.0.checked_sub(self.first)?;
-        let times = self.slots.get_mut(usize::try_from(index).ok()?)?.take()?;
-        self.open -= 1;
-        self.drop_ended();
-        Some(times)
-    }
-
-    /// Removes the oldest request if it was sent before `limit`, and returns its id and due time.
-    fn take_sent_before(&mut self, limit: u64) -> Option<(CommandId, u64)> {
-        let &(intended, sent) = self.slots.front()?.as_ref()?;
-        if sent >= limit {
-            return None;
-        }
-        let id = CommandId(self.first);
-        self.slots.pop_front();
-        self.first += 1;
-        self.open -= 1;
-        self.drop_ended();
-        Some((id, intended))
-    }
-
-    fn drop_ended(&mut self) {
-        while let Some(None) = self.slots.front() {
-            self.slots.pop_front();
-            self.first += 1;
-        }
-    }
-}
+/// The time for which open requests are awaited after Ctrl-C.
+const INTERRUPT_GRACE: Duration = Duration::from_millis(300);
 
 struct BookState {
-    window: Window,
+    ledger: Ledger<Recorder>,
     /// The requests in flight that the cluster has not received yet, each with the time at which it was sent.
     backlog: Backlog<(CommandId, u64)>,
-    recorder: Recorder,
     acknowledged: IdSet,
     writes_acknowledged: u64,
+    /// The time of the latest answer within the time-out.
+    last_answer_ns: u64,
     trace: Option<Trace>,
     /// The requests, indexed by sequence number. The list is empty unless tracing is on.
     sent: Vec<SentRequest>,
     /// Empty registers, which tell reads from writes, or `None` if no command reads.
     registers: Option<Registers>,
     journal: Journal,
-    outside_stalls: Option<StallWindows>,
-    reads: ReadTimes,
-    /// The sequence number of the first request after the warm-up.
-    first_counted: u64,
-}
-
-/// The response times of reads, in one histogram for each recorder. It stays empty without registers.
-#[derive(Default)]
-struct ReadTimes {
-    current: Option<Histogram<u64>>,
-    finished: Vec<Histogram<u64>>,
 }
 
 impl BookState {
     fn is_read(&self, id: CommandId) -> bool {
         self.registers.as_ref().is_some_and(|registers| registers.is_read(id))
-    }
-
-    /// Records the end of a request whose response time is already in the recorder. A request that was never sent has
-    /// no id and counts as a write.
-    fn record_end(&mut self, id: Option<CommandId>, end: RequestEnd, response_ns: u64) {
-        let tracks_reads = self.trace.is_some() || self.reads.current.is_some();
-        let is_read = tracks_reads && id.is_some_and(|id| self.is_read(id));
-        if let Some(reads) = self.reads.current.as_mut().filter(|_| is_read) {
-            reads.saturating_record(response_ns);
-        }
-        if let Some(trace) = &mut self.trace {
-            trace.record(end, is_read);
-        }
-        let RequestEnd { intended_ns, ended_ns, acknowledged } = end;
-        if let Some(windows) = &mut self.outside_stalls {
-            windows.record(Response { intended_ns, ended_ns, response_ns, acknowledged });
-        }
-    }
-
-    /// Records the end of a request that was sent during the warm-up. Its commit is part of the current rate and costs,
-    /// but its times and its failure belong to no later phase.
-    fn record_end_from_warm_up(&mut self, id: CommandId, end: RequestEnd) {
-        self.recorder.succeeded += u64::from(end.acknowledged);
-        let is_read = self.is_read(id);
-        if let Some(trace) = &mut self.trace {
-            trace.record(end, is_read);
-        }
-    }
-
-    /// Records the response time and the end of a failed request.
-    fn record_failure(&mut self, id: Option<CommandId>, intended_ns: u64, ended_ns: u64, response_ns: u64) {
-        self.recorder.response.saturating_record(response_ns);
-        self.record_end(id, RequestEnd { intended_ns, ended_ns, acknowledged: false }, response_ns);
     }
 }
 
@@ -153,18 +69,15 @@ impl RequestTracker {
     /// Creates an empty tracker whose times count from `epoch`.
     pub fn new(epoch: Instant, timeout: Duration, max_in_flight: usize) -> Self {
         let state = BookState {
-            window: Window::default(),
+            ledger: Ledger::new(Some(timeout), 0),
             backlog: Backlog::default(),
-            recorder: Recorder::new(timeout),
             acknowledged: IdSet::default(),
             writes_acknowledged: 0,
+            last_answer_ns: 0,
             trace: None,
             sent: Vec::new(),
             registers: None,
             journal: Journal::default(),
-            outside_stalls: None,
-            reads: ReadTimes::default(),
-            first_counted: 0,
         };
         RequestTracker {
             epoch,
@@ -247,22 +160,14 @@ impl RequestTracker {
 
     /// Makes the tracker report every operation to `registers`, for [`take_registers`](RequestTracker::take_registers).
     pub fn watched(self, registers: Option<Registers>) -> Self {
-        let reads = registers.is_some().then(|| new_histogram(self.timeout));
         *locked(&self.checker) = registers.clone().map(|registers| (registers, Journal::default()));
-        {
-            let mut state = self.state();
-            state.registers = registers;
-            state.reads.current = reads;
-        }
+        self.state().registers = registers;
         self
     }
 
-    /// Makes the tracker also record response times without the requests that a machine stall affected, for
-    /// [`take_outside_stalls`](RequestTracker::take_outside_stalls).
-    pub fn beside(mut self, stalls: Option<Arc<Stalls>>) -> Self {
-        self.state().outside_stalls = stalls.clone().map(|stalls| StallWindows::new(stalls, self.timeout));
-        self.stalls = stalls;
-        self
+    /// Makes the tracker also record response times without the requests that a machine stall affected.
+    pub fn beside(self, stalls: Option<Arc<Stalls>>) -> Self {
+        RequestTracker { stalls, ..self }
     }
 
     /// Reports the generator thread's CPU time to the stall detector.
@@ -282,19 +187,6 @@ impl RequestTracker {
         self.stalls.as_ref().map_or(0, |stalls| stalled_ns(&stalls.ending_after(from_ns), from_ns, to_ns))
     }
 
-    /// Preallocates `count` recording windows. A window is the time between two calls of `turn`.
-    pub fn reserve_windows(&self, count: usize) {
-        if let Some(windows) = &mut self.state().outside_stalls {
-            windows.reserve(count);
-        }
-    }
-
-    /// Takes the response times outside stalls of the windows that ended since the last call. The list is empty without
-    /// a stall detector.
-    pub fn take_outside_stalls(&self) -> Vec<OutsideStalls> {
-        self.state().outside_stalls.as_mut().map(StallWindows::take).unwrap_or_default()
-    }
-
     /// Takes the registers with all operations so far, or returns `None` if the protocol has no registers.
     pub fn take_registers(&self) -> Option<Registers> {
         self.state().registers = None;
@@ -310,13 +202,8 @@ impl RequestTracker {
         }
     }
 
-    /// Takes the ends of requests so far, in chronological order. The list is empty unless tracing is on.
-    pub fn take_trace(&self) -> Vec<RequestEnd> {
-        self.take_trace_apart().together()
-    }
-
-    /// Takes the ends of requests so far, with reads separate from writes.
-    pub fn take_trace_apart(&self) -> Trace {
+    /// Takes the ends of requests so far. There are none unless tracing is on.
+    pub fn take_trace(&self) -> Trace {
         self.state().trace.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
@@ -354,15 +241,15 @@ impl RequestTracker {
     }
 
     fn record_send(&self, state: &mut BookState, intended: u64, now: u64) -> Option<CommandId> {
-        let late = now.saturating_sub(intended);
-        state.recorder.queue_delay.saturating_record(late);
-        if state.window.open >= self.max_in_flight {
-            state.recorder.shed += 1;
-            state.record_failure(None, intended, now, late + self.timeout_ns());
+        if let Some(window) = state.ledger.current() {
+            window.queue_delay.saturating_record(now.saturating_sub(intended));
+        }
+        if state.ledger.total().open() >= self.max_in_flight as u64 {
+            // A request that is never sent has no id, and counts as a write.
+            self.record_end(state.ledger.shed(intended, now), &mut state.trace, false, None);
             return None;
         }
-        state.recorder.sent += 1;
-        let sequence = state.window.push(intended, now);
+        let sequence = CommandId(state.ledger.send(intended, now));
         self.submitted.store(sequence.0 + 1, Relaxed);
         let id = self.global_id(sequence);
         if state.registers.is_some() {
@@ -378,20 +265,9 @@ impl RequestTracker {
     /// now has room for. Call this regularly while requests are in flight.
     pub fn give_up_overdue(&self) {
         let now = self.now_ns();
-        let limit = now.saturating_sub(self.timeout_ns());
         let mut state = self.state();
-        while let Some((sequence, intended)) = state.window.take_sent_before(limit) {
-            let id = self.global_id(sequence);
-            if state.registers.is_some() {
-                state.journal.answer(id, now, None);
-            }
-            if sequence.0 < state.first_counted {
-                let end = RequestEnd { intended_ns: intended, ended_ns: now, acknowledged: false };
-                state.record_end_from_warm_up(id, end);
-                continue;
-            }
-            state.recorder.timed_out += 1;
-            state.record_failure(Some(id), intended, now, now - intended);
+        while let Some(sequence) = state.ledger.overdue(now) {
+            self.give_up(&mut state, sequence, now);
         }
         // Stale requests stay in flight until they time out, so that they do not count as fast responses.
         while state.backlog.pop_stale(now).is_some() {}
@@ -407,47 +283,116 @@ impl RequestTracker {
         self.check_operations();
     }
 
-    /// Takes the read response times of the recorders that ended since the last call. The list is empty if the workload
-    /// has no reads.
-    pub fn take_reads(&self) -> Vec<Histogram<u64>> {
-        std::mem::take(&mut self.state().reads.finished)
-    }
-
-    /// Keeps the times and failures of all requests so far out of the recorders that follow.
-    pub(super) fn end_warm_up(&self) {
-        let mut state = self.state();
-        state.first_counted = state.window.first + state.window.slots.len() as u64;
-    }
-
-    /// Switches to the recorder `fresh` and returns the previous recorder.
-    pub fn turn(&self, fresh: Recorder) -> Recorder {
-        let mut state = self.state();
-        if let Some(windows) = &mut state.outside_stalls {
-            windows.start_window();
+    fn give_up(&self, state: &mut BookState, sequence: u64, now: u64) {
+        let id = self.global_id(CommandId(sequence));
+        if state.registers.is_some() {
+            state.journal.answer(id, now, None);
         }
-        if let Some(reads) = &mut state.reads.current {
-            let ended = std::mem::replace(reads, new_histogram(self.timeout));
-            state.reads.finished.push(ended);
+        let is_read = state.is_read(id);
+        if let Some(ended) = state.ledger.answer(sequence, now, Err(SubmitError::TimedOut)) {
+            self.record_end(ended, &mut state.trace, is_read, None);
         }
-        std::mem::replace(&mut state.recorder, fresh)
     }
 
-    /// Returns the current recorder's counts of sent, successful and failed requests.
-    pub fn counts(&self) -> (u64, u64, u64) {
-        let state = self.state();
-        (state.recorder.sent, state.recorder.succeeded, state.recorder.failed())
+    /// Creates the record of a window, with room for all that this tracker records.
+    pub fn new_recorder(&self) -> Recorder {
+        let mut recorder = Recorder::new(self.timeout);
+        if self.state().registers.is_some() {
+            recorder.reads = Some(new_histogram(self.timeout));
+        }
+        if self.stalls.is_some() {
+            recorder.outside_stalls = Some(OutsideStalls::new(self.timeout));
+        }
+        recorder
     }
 
-    /// Returns the current recorder's count of answers that arrived after the timeout.
+    /// Begins the window of the requests that are due from now on.
+    pub fn begin_window(&self, recorder: Recorder) -> WindowId {
+        self.state().ledger.begin_window(Some(recorder))
+    }
+
+    /// Drops the record of a window that nobody measures.
+    pub fn discard(&self, window: WindowId) {
+        let recorder = self.state().ledger.discard(window);
+        // Freeing the histograms must not hold up the threads that answer.
+        drop(recorder);
+    }
+
+    /// Takes the record of a window, if all its requests have ended.
+    pub fn take_if_ended(&self, window: WindowId) -> Option<Recorder> {
+        let ledger = &mut self.state().ledger;
+        if ledger.is_open(window) { None } else { Some(ledger.take(window)) }
+    }
+
+    /// Waits until every request has been answered or has timed out. After Ctrl-C it soon gives up on them.
+    pub fn drain(&self, pacer: &Pacer) {
+        while self.open() > 0 && !interrupt::is_overdue(INTERRUPT_GRACE) {
+            pacer.sleep_until(pacer.now_ns() + 1_000_000);
+            self.give_up_overdue();
+        }
+        let mut state = self.state();
+        while let Some(sequence) = state.ledger.oldest_open() {
+            self.give_up(&mut state, sequence, self.now_ns());
+        }
+    }
+
+    /// Waits until every request has ended, and returns a phase with the requests of its intervals. It ends the load, so
+    /// call it only after the last phase.
+    pub fn settle(&self, pacer: &Pacer, phase: SentPhase) -> PhaseRecord {
+        self.drain(pacer);
+        if let Some(stalls) = &self.stalls {
+            wait_until_caught_up(stalls, pacer);
+        }
+        let intervals = phase.intervals.into_iter().map(|interval| self.with_requests(interval)).collect();
+        PhaseRecord { intervals, run_delay_ratio: phase.run_delay_ratio }
+    }
+
+    fn with_requests(&self, interval: IntervalRecord<WindowId>) -> IntervalRecord {
+        let mut recorder = self.state().ledger.take(interval.window);
+        if let (Some(outside), Some(stalls)) = (&mut recorder.outside_stalls, &self.stalls) {
+            outside.finish(stalls);
+        }
+        interval.with_window(recorder)
+    }
+
+    /// Returns the counts of all requests so far.
+    pub fn total(&self) -> Counts {
+        self.state().ledger.total()
+    }
+
+    /// Returns the numbers of a window so far, in which open requests count with the time that they have waited.
+    pub fn summary_so_far(&self, window: WindowId, duration_ns: u64) -> Option<Summary> {
+        let mut state = self.state();
+        // Copying the histogram would hold up the threads that answer for longer than reading it.
+        if !state.ledger.is_open(window) {
+            return state.ledger.window(window).map(|window| window.requests.summary(duration_ns));
+        }
+        let so_far = state.ledger.so_far(window, self.now_ns());
+        drop(state);
+        so_far.map(|tally| tally.summary(duration_ns))
+    }
+
+    /// Returns how long the oldest open request has waited, in nanoseconds.
+    pub fn backlog_ns(&self) -> u64 {
+        self.state().ledger.backlog_ns(self.now_ns())
+    }
+
+    /// Returns the time of the latest answer, in nanoseconds since the epoch.
+    pub fn last_answer_ns(&self) -> u64 {
+        self.state().last_answer_ns
+    }
+
+    /// Returns the number of acknowledgements that arrived after their time-out.
     pub fn late(&self) -> u64 {
-        self.state().recorder.late
+        let state = self.state();
+        state.acknowledged.len().saturating_sub(state.ledger.total().answered)
     }
 
-    /// Returns the current recorder's count of response times above `response_ns`.
+    /// Returns the current window's count of response times above `response_ns`.
     pub(super) fn slower_than(&self, response_ns: u64) -> u64 {
-        let state = self.state();
-        let response = &state.recorder.response;
-        response.len() - response.count_between(0, response_ns)
+        let ledger = &mut self.state().ledger;
+        let Some(Recorder { requests, .. }) = ledger.current() else { return 0 };
+        requests.response.len() - requests.response.count_between(0, response_ns)
     }
 
     /// Returns the request timeout.
@@ -457,7 +402,7 @@ impl RequestTracker {
 
     /// Returns the number of requests in flight.
     pub fn open(&self) -> usize {
-        self.state().window.open
+        self.total().open() as usize
     }
 
     /// Returns the exclusive upper bound of the ids assigned so far.
@@ -491,9 +436,10 @@ impl RequestTracker {
     /// Records an outcome, with the replica that acknowledged if that is known.
     fn record_answer(&self, id: CommandId, by: Option<ReplicaId>, outcome: Result<Committed, SubmitError>) {
         let now = self.now_ns();
-        let mut state = self.state();
+        let state = &mut *self.state();
         state.backlog.record(id, now, outcome.as_ref().err());
-        if outcome.is_ok() && state.acknowledged.insert(id) && !state.is_read(id) {
+        let is_read = state.is_read(id);
+        if outcome.is_ok() && state.acknowledged.insert(id) && !is_read {
             state.writes_acknowledged += 1;
         }
         if state.registers.is_some() {
@@ -504,44 +450,32 @@ impl RequestTracker {
             sent.acknowledged_ns = Some(now);
             sent.route.acknowledged_by = by;
         }
-        let Some((intended, sent)) = state.window.take(sequence) else {
-            state.recorder.late += u64::from(sequence.0 >= state.first_counted);
-            return;
-        };
-        let response = now.saturating_sub(intended);
-        // An answer after the timeout counts as a timeout, even if `give_up_overdue` has not noticed it yet.
-        let in_time = now.saturating_sub(sent) <= self.timeout_ns();
-        match outcome {
-            _ if sequence.0 < state.first_counted => {
-                let acknowledged = outcome.is_ok() && in_time;
-                state.record_end_from_warm_up(
-                    id,
-                    RequestEnd { intended_ns: intended, ended_ns: now, acknowledged },
-                );
-            }
-            Ok(committed) if in_time => {
-                match self.records_parts {
-                    true => state.recorder.succeed(intended, sent, now, &committed.phases),
-                    false => state.recorder.succeed_without_parts(intended, sent, now),
-                }
-                let end = RequestEnd { intended_ns: intended, ended_ns: now, acknowledged: true };
-                state.record_end(Some(id), end, response);
-            }
-            Ok(_) => {
-                state.recorder.timed_out += 1;
-                state.recorder.late += 1;
-                state.record_failure(Some(id), intended, now, response);
-            }
-            Err(error) => {
-                match error {
-                    SubmitError::TimedOut => state.recorder.timed_out += 1,
-                    _ => state.recorder.refused += 1,
-                }
-                // An unsupported request is refused without reaching a replica, and must not count as a fast response.
-                let was_asked = !matches!(error, SubmitError::Unsupported(_));
-                let counts_as = if was_asked { response } else { response + self.timeout_ns() };
-                state.record_failure(Some(id), intended, now, counts_as);
-            }
+        let Some(ended) = state.ledger.answer(sequence.0, now, outcome.map(drop)) else { return };
+        if ended.end.is_answered() {
+            state.last_answer_ns = now;
+        }
+        let phases = outcome.as_ref().ok().filter(|_| self.records_parts).map(|committed| &committed.phases);
+        self.record_end(ended, &mut state.trace, is_read, phases);
+    }
+
+    /// Records all of a request that the ledger does not keep itself.
+    fn record_end(
+        &self,
+        Ended { end, sent_ns, window }: Ended<'_, Recorder>,
+        trace: &mut Option<Trace>,
+        is_read: bool,
+        phases: Option<&Phases>,
+    ) {
+        if let Some(trace) = trace {
+            trace.record(end, is_read);
+        }
+        let Some(window) = window else { return };
+        window.record_service(&end, sent_ns, phases);
+        if let Some(reads) = window.reads.as_mut().filter(|_| is_read) {
+            reads.saturating_record(end.response_ns);
+        }
+        if let (Some(outside), Some(stalls)) = (&mut window.outside_stalls, &self.stalls) {
+            outside.record(end, stalls);
         }
     }
 }

@@ -69,15 +69,6 @@ impl StallWatch {
         Some(watch)
     }
 
-    /// Waits until all stalls up to now are known. Gives up if a control thread gets no core for a long time, because
-    /// that must not stop the run.
-    pub fn wait_until_caught_up(&self, pacer: &Pacer) {
-        let now_ns = pacer.now_ns();
-        while self.stalls.known_until_ns() < now_ns && pacer.now_ns() < now_ns + CATCH_UP_TIMEOUT_NS {
-            pacer.sleep_until(pacer.now_ns() + WAKE_UP_INTERVAL_NS / 4);
-        }
-    }
-
     /// Returns the CPU quota's period counts since the last call. They distinguish a throttled process from a stalled
     /// machine, which otherwise look the same.
     pub fn take_periods(&self) -> Periods {
@@ -92,6 +83,15 @@ impl StallWatch {
     /// Returns the stalls that the control threads have found.
     pub fn stalls(&self) -> &Arc<Stalls> {
         &self.stalls
+    }
+}
+
+/// Waits until all stalls up to now are known. Gives up if a control thread gets no core for a long time, because
+/// that must not stop the run.
+pub(crate) fn wait_until_caught_up(stalls: &Stalls, pacer: &Pacer) {
+    let now_ns = pacer.now_ns();
+    while stalls.known_until_ns() < now_ns && pacer.now_ns() < now_ns + CATCH_UP_TIMEOUT_NS {
+        pacer.sleep_until(pacer.now_ns() + WAKE_UP_INTERVAL_NS / 4);
     }
 }
 
@@ -218,7 +218,7 @@ mod tests {
         // Keep waiting, however rarely a busy machine schedules the control threads.
         let mut wake_ups = 0;
         while wake_ups < 20 {
-            watch.wait_until_caught_up(&pacer);
+            wait_until_caught_up(watch.stalls(), &pacer);
             wake_ups += watch.stalls().take_delays().len();
         }
         drop(watch);

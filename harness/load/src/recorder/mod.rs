@@ -1,6 +1,7 @@
-//! Histograms and counts of request outcomes.
+//! The record of a window of an open loop in real time.
 
 pub mod encoded;
+mod outside_stalls;
 mod parts;
 
 use std::time::Duration;
@@ -9,93 +10,88 @@ use hdrhistogram::Histogram;
 use protocol_core::Phases;
 use serde::{Deserialize, Serialize};
 
+pub use outside_stalls::OutsideStalls;
 pub use parts::{LatencyPart, PartTimes, SpanTotals};
+
+use crate::ledger::{Counts, RequestEnd, Tally, Window};
 
 /// The number of significant decimal digits of every histogram.
 const PRECISION: u8 = 3;
 
-/// The outcomes and latencies of requests in one window of time.
+/// The outcomes and latencies of the requests that were due in one window of time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Recorder {
-    /// The time from due to answered. A failed request counts with the time until its failure was known, so that
-    /// failing cannot improve a percentile.
-    #[serde(with = "encoded")]
-    pub response: Histogram<u64>,
-    /// The time from sent to answered, for successful requests.
+    /// Their counts and response times.
+    pub requests: Tally<Histogram<u64>>,
+    /// The time from sent to answered, which is the time-out for a request without an answer.
     #[serde(with = "encoded")]
     pub service: Histogram<u64>,
-    /// The exact sum of the service times.
+    /// The exact sum of the service times of the answered requests.
     pub service_total_ns: u64,
     /// The time from due to sent.
     #[serde(with = "encoded")]
     pub queue_delay: Histogram<u64>,
-    /// The breakdown of the service time.
+    /// The breakdown of the service time of the answered requests.
     pub parts: PartTimes,
-    /// The number of requests sent.
-    pub sent: u64,
-    /// The number of requests acknowledged. Unlike the times, it includes those that a warm-up has left in flight.
-    pub succeeded: u64,
-    /// The number of requests refused or lost.
-    pub refused: u64,
-    /// The number of requests that timed out.
-    pub timed_out: u64,
-    /// The number of requests not sent because too many were in flight.
-    pub shed: u64,
-    /// The number of answers that arrived after the timeout.
-    pub late: u64,
+    /// The response times of the reads among the requests, or `None` if the workload has none.
+    #[serde(with = "encoded::optional")]
+    pub reads: Option<Histogram<u64>>,
+    /// The response times without the machine's stalls, or `None` if the machine was not watched.
+    pub outside_stalls: Option<OutsideStalls>,
+}
+
+impl Window for Recorder {
+    type Times = Histogram<u64>;
+
+    fn tally(&mut self) -> &mut Tally<Histogram<u64>> {
+        &mut self.requests
+    }
 }
 
 impl Recorder {
     /// Creates an empty recorder for times up to twice `timeout`. Longer times are clamped.
     pub fn new(timeout: Duration) -> Self {
         Recorder {
-            response: new_histogram(timeout),
+            requests: Tally { counts: Counts::default(), response: new_histogram(timeout) },
             service: new_histogram(timeout),
             service_total_ns: 0,
             queue_delay: new_histogram(timeout),
             parts: PartTimes::new(max_recordable_ns(timeout)),
-            sent: 0,
-            succeeded: 0,
-            refused: 0,
-            timed_out: 0,
-            shed: 0,
-            late: 0,
+            reads: None,
+            outside_stalls: None,
         }
     }
 
-    /// Records an acknowledged request. The times are nanoseconds on the same clock.
-    pub fn succeed(&mut self, intended: u64, sent: u64, now: u64, phases: &Phases) {
-        self.succeed_without_parts(intended, sent, now);
-        self.parts.record(phases, now.saturating_sub(sent));
+    /// Records the service time of a request, and its parts if they are given.
+    pub fn record_service(&mut self, end: &RequestEnd, sent_ns: u64, phases: Option<&Phases>) {
+        let service_ns = (end.due_ns + end.response_ns).saturating_sub(sent_ns);
+        self.service.saturating_record(service_ns);
+        if end.is_answered() {
+            self.service_total_ns += service_ns;
+            if let Some(phases) = phases {
+                self.parts.record(phases, service_ns);
+            }
+        }
     }
 
-    /// Records an acknowledged request without the parts of its service time.
-    pub(crate) fn succeed_without_parts(&mut self, intended: u64, sent: u64, now: u64) {
-        self.succeeded += 1;
-        let service = now.saturating_sub(sent);
-        self.response.saturating_record(now.saturating_sub(intended));
-        self.service.saturating_record(service);
-        self.service_total_ns += service;
-    }
-
-    /// Adds another generator's measurements of the same load.
-    pub fn add(&mut self, other: &Recorder) {
-        add_histogram(&mut self.response, &other.response);
+    /// Adds another generator's measurements of the same window.
+    pub fn add(&mut self, other: Recorder) {
+        self.requests.counts = self.requests.counts + other.requests.counts;
+        add_histogram(&mut self.requests.response, &other.requests.response);
         add_histogram(&mut self.service, &other.service);
         add_histogram(&mut self.queue_delay, &other.queue_delay);
         self.parts.add(&other.parts);
         self.service_total_ns += other.service_total_ns;
-        self.sent += other.sent;
-        self.succeeded += other.succeeded;
-        self.refused += other.refused;
-        self.timed_out += other.timed_out;
-        self.shed += other.shed;
-        self.late += other.late;
+        add_optional(&mut self.reads, other.reads, add_histogram);
+        add_optional(&mut self.outside_stalls, other.outside_stalls, OutsideStalls::add);
     }
+}
 
-    /// Returns the number of failed requests.
-    pub fn failed(&self) -> u64 {
-        self.refused + self.timed_out + self.shed
+fn add_optional<T>(to: &mut Option<T>, more: Option<T>, add: fn(&mut T, &T)) {
+    match (to.as_mut(), more) {
+        (Some(to), Some(more)) => add(to, &more),
+        (None, more) => *to = more,
+        (Some(_), None) => {}
     }
 }
 

@@ -260,7 +260,7 @@ impl Facts {
 
     fn with_phase(self, row: &Row, usual: Option<&BTreeMap<String, f64>>) -> Facts {
         let value = metric_lookup(&row.metrics);
-        let measured = row.plan.measured_phase().and_then(|index| row.phases.get(index));
+        let measured = row.measured_phases();
         let latency = |key: &Key| row.headline(key).map(|metric| metric.value);
         let rate = value(metric::THROUGHPUT_PER_S);
         let p50 = latency(metric::RESPONSE_NS_P50);
@@ -270,11 +270,14 @@ impl Facts {
             None => self.with_planned_links(row),
         };
         Facts {
-            source: measured.map_or("the run".into(), |phase| format!("{} phase", phase.phase.name())),
+            source: measured
+                .clone()
+                .next()
+                .map_or("the run".into(), |phase| format!("{} phase", phase.phase.name())),
             commits_per_s: rate,
             in_flight: requests_in_flight(rate, p50),
             is_open_loop: true,
-            measured_s: measured.map(|phase| phase.duration_s),
+            measured_s: measured.map(|phase| phase.duration_s).reduce(|sum, more| sum + more),
             response_ns_p50: p50,
             response_ns_p99: latency(metric::RESPONSE_NS_P99),
             consensus_ns: value(metric::CONSENSUS_NS_MEAN),

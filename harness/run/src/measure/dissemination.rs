@@ -2,42 +2,10 @@
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Metric;
-use protocol_core::{Answered, MessageKind, Observation};
+use consensus_bench_load::ledger::Times;
+use protocol_core::{MessageKind, Observation};
 
-use super::exact::{ExactRecord, TimeCounts};
-
-/// The times that updates took to reach given shares of the replicas, and the number of updates that were late.
-#[derive(Clone, Debug, Default)]
-pub struct Dissemination {
-    half: TimeCounts,
-    most: TimeCounts,
-    nearly_all: TimeCounts,
-    all: TimeCounts,
-    complete: u64,
-    late: u64,
-}
-
-impl Dissemination {
-    /// Records the end of one update. Commands that are not updates are ignored.
-    pub fn record(&mut self, answered: &Answered) {
-        let Some(spread) = answered.spread else { return };
-        if answered.outcome.is_err() {
-            self.late += 1;
-            return;
-        }
-        self.complete += 1;
-        let since = |reached: u64| reached.saturating_sub(answered.submitted.0);
-        self.half.record(since(spread.half.0));
-        self.most.record(since(spread.most.0));
-        self.nearly_all.record(since(spread.nearly_all.0));
-        self.all.record(since(answered.decided.0));
-    }
-
-    /// Returns the number of updates that did not reach all live replicas before their deadline.
-    pub fn late(&self) -> u64 {
-        self.late
-    }
-}
+use super::exact::ExactRecord;
 
 /// The measurements of a cluster in which some replicas crashed and restarted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,15 +20,10 @@ pub struct Churn {
     pub convergence_ns: Option<u64>,
 }
 
-/// Returns the dissemination metrics of one combination, which supplement the common metrics. Late updates count
-/// towards completeness, but not towards the times.
-pub fn dissemination_metrics(
-    spreading: &Dissemination,
-    record: &ExactRecord,
-    churn: Option<Churn>,
-) -> Vec<Metric> {
+/// Returns the dissemination metrics of one combination, which supplement the common metrics.
+pub fn dissemination_metrics(record: &ExactRecord, churn: Option<Churn>) -> Vec<Metric> {
     let mut metrics = Vec::new();
-    let Dissemination { half, most, nearly_all, all, complete, late } = spreading;
+    let [half, most, nearly_all, all] = &record.latencies.spread;
     for (times, p50, p99) in [
         (half, metric::SPREAD_50_NS_P50, metric::SPREAD_50_NS_P99),
         (most, metric::SPREAD_90_NS_P50, metric::SPREAD_90_NS_P99),
@@ -69,8 +32,7 @@ pub fn dissemination_metrics(
     ] {
         metrics.extend([Metric::exact(p50, times.quantile(0.5)), Metric::exact(p99, times.quantile(0.99))]);
     }
-    let ended = (complete + late) as f64;
-    metrics.push(Metric::exact(metric::COMPLETENESS_RATIO, *complete as f64 / ended));
+    metrics.push(Metric::exact(metric::COMPLETENESS_RATIO, record.latencies.requests.counts.success()));
     let spent = record.after.total() - record.before.total();
     let deliveries = deliveries_from_peers(record.before, record.after) as f64;
     for (key, kind) in [
@@ -101,7 +63,9 @@ fn deliveries_from_peers(before: &Observation, after: &Observation) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use protocol_core::{CommandId, Counters, Floors, ReplicaStatus, Slot, Spread, SubmitError, Time};
+    use protocol_core::{
+        Answered, CommandId, Counters, Floors, ReplicaStatus, Slot, Spread, SubmitError, Time,
+    };
 
     use crate::measure::Latencies;
 
@@ -128,16 +92,19 @@ mod tests {
     }
 
     #[test]
-    fn late_updates_affect_completeness_but_not_times() {
-        let mut spreading = Dissemination::default();
-        spreading.record(&answered(Ok(Slot(0))));
-        spreading.record(&answered(Err(SubmitError::TimedOut)));
-        spreading.record(&Answered { spread: None, ..answered(Ok(Slot(0))) });
-        assert_eq!(spreading.late(), 1);
+    fn a_late_update_counts_with_its_time_out_for_the_shares_that_it_has_not_reached() {
+        let spread = Some(Spread { half: Time(110), most: Time(130), nearly_all: Time(0) });
+        let late = Answered {
+            spread,
+            decided: Time(900),
+            answered: Time(900),
+            ..answered(Err(SubmitError::TimedOut))
+        };
+        let latencies = Latencies::of_answers([answered(Ok(Slot(0))), late]);
         let before = observation([5, 5, 5], 5, 100);
         let after = observation([7, 7, 6], 7, 106);
         let record = ExactRecord {
-            latencies: &Latencies::default(),
+            latencies: &latencies,
             before: &before,
             after: &after,
             virtual_ns: 1,
@@ -147,11 +114,12 @@ mod tests {
             one_way_ns: None,
         };
         let churn = Churn { convergence_ns: Some(9), ..Churn::default() };
-        let metrics = dissemination_metrics(&spreading, &record, Some(churn));
+        let metrics = dissemination_metrics(&record, Some(churn));
         let value =
             |name: &str| metrics.iter().find(|metric| metric.key.name() == name).map(|metric| metric.value);
         let shares = [50, 90, 99, 100].map(|share| value(&format!("spread_{share}_ns_p99")).unwrap());
-        assert_eq!(shares, [10.0, 30.0, 40.0, 50.0]);
+        assert_eq!(shares, [10.0, 30.0, 800.0, 800.0]);
+        assert_eq!((value("spread_99_ns_p50"), value("spread_100_ns_p50")), (Some(40.0), Some(50.0)));
         assert_eq!(value("completeness_ratio"), Some(0.5));
         // There are five deliveries, two of them on the client's own replica.
         assert_eq!(value("payload_messages_per_delivery"), Some(2.0));

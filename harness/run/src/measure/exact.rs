@@ -1,78 +1,16 @@
 //! Computes the metrics of a run in virtual time. Nothing is sampled, so there are no confidence intervals.
 
-use std::collections::BTreeMap;
-
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::{ExactCell, GrowthFit, Metric, Places};
+use consensus_bench_load::ledger::Times;
 use consensus_bench_stats::power_law;
-use protocol_core::{Answered, Counters, Floors, MessageKind, Observation};
+use protocol_core::{Counters, Floors, MessageKind, Observation};
 
+use super::virtual_window::Latencies;
 use crate::resources::ThreadHeapCounts;
 
 /// The minimum number of cluster sizes for a growth fit.
 const MIN_SIZES_FOR_FIT: usize = 3;
-
-/// A count for each distinct time. It is exact, and small if a simulation repeats the same times.
-#[derive(Clone, Debug, Default)]
-pub struct TimeCounts {
-    by_value: BTreeMap<u64, u64>,
-    count: u64,
-}
-
-impl TimeCounts {
-    pub(super) fn record(&mut self, ns: u64) {
-        *self.by_value.entry(ns).or_default() += 1;
-        self.count += 1;
-    }
-
-    /// Returns the nearest-rank percentile, or NaN if nothing was recorded.
-    pub(super) fn quantile(&self, quantile: f64) -> f64 {
-        let rank = ((quantile * self.count as f64).ceil() as u64).max(1);
-        let mut seen = 0;
-        let found = self.by_value.iter().find(|&(_, count)| {
-            seen += count;
-            seen >= rank
-        });
-        found.map_or(f64::NAN, |(&ns, _)| ns as f64)
-    }
-}
-
-/// The latencies of commands, at the replica that accepted them and at the client.
-#[derive(Clone, Debug, Default)]
-pub struct Latencies {
-    at_leader: TimeCounts,
-    at_client: TimeCounts,
-    /// The subset of `at_leader` for commands that wrote a register.
-    of_writes: TimeCounts,
-}
-
-impl Latencies {
-    /// Records the end of one command.
-    pub fn record(&mut self, answered: &Answered) {
-        self.at_leader.record(answered.decided.0 - answered.taken_up.0);
-        self.at_client.record(answered.answered.0 - answered.submitted.0);
-    }
-
-    /// Records that an already recorded command wrote a register.
-    pub(crate) fn record_write(&mut self, answered: &Answered) {
-        self.of_writes.record(answered.decided.0 - answered.taken_up.0);
-    }
-
-    /// Returns a quantile of the time from sent to answered in nanoseconds, or NaN if nothing was recorded.
-    pub fn at_client(&self, quantile: f64) -> f64 {
-        self.at_client.quantile(quantile)
-    }
-
-    /// Returns a quantile of the latency at the replica that accepted the commands.
-    pub(crate) fn at_leader(&self, quantile: f64) -> f64 {
-        self.at_leader.quantile(quantile)
-    }
-
-    /// Returns the number of recorded commands.
-    pub fn count(&self) -> u64 {
-        self.at_client.count
-    }
-}
 
 /// The raw counts of one combination.
 pub struct ExactRecord<'a> {
@@ -96,7 +34,7 @@ pub struct ExactRecord<'a> {
 
 /// Returns the metrics of one combination.
 pub fn exact_metrics(record: &ExactRecord) -> Vec<Metric> {
-    exact_metrics_per(record, record.latencies.count())
+    exact_metrics_per(record, record.latencies.requests.counts.answered)
 }
 
 /// Returns the metrics of a closed loop, which has commands in flight at both ends of the measurement. A command's work
@@ -106,19 +44,21 @@ pub(crate) fn closed_loop_metrics(record: &ExactRecord) -> Vec<Metric> {
     let spent = record.after.total() - record.before.total();
     // A library that owns its runtime may count no proposals.
     let commands = Some(spent.proposed_commands).filter(|&commands| commands > 0);
-    exact_metrics_per(record, commands.unwrap_or(record.latencies.count()))
+    exact_metrics_per(record, commands.unwrap_or(record.latencies.requests.counts.answered))
 }
 
-/// Returns the metrics with costs divided by `commands`. Throughput and latencies cover the answered commands.
+/// Returns the metrics with costs divided by `commands`.
 fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
-    let commits = record.latencies.count() as f64;
+    let Latencies { requests, at_leader, of_writes, .. } = record.latencies;
+    let summary = requests.summary(record.virtual_ns);
     let commands = commands as f64;
     let seconds = record.virtual_ns as f64 / 1e9;
     let spent = record.after.total() - record.before.total();
     let protocol = spent.of(MessageKind::Protocol);
     let batch = spent.proposed_commands as f64 / spent.proposals as f64;
     let mut metrics = vec![
-        Metric::exact(metric::THROUGHPUT_PER_S, commits / seconds),
+        Metric::exact(metric::THROUGHPUT_PER_S, summary.rate_per_s),
+        Metric::exact(metric::SUCCESS_RATIO, summary.success),
         Metric::exact(metric::BYTES_PER_COMMIT, protocol.bytes as f64 / commands),
         Metric::exact(metric::LEADER_BYTES_SHARE, leader_share(record)),
         Metric::exact(metric::COMMANDS_PER_PROPOSAL, batch),
@@ -139,15 +79,15 @@ fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
         metrics.push(Metric::exact(metric::ALLOCATIONS_PER_COMMIT, heap.allocations as f64 / commands));
         metrics.push(Metric::exact(metric::ALLOCATED_BYTES_PER_COMMIT, bytes));
     }
-    let Latencies { at_leader, at_client, of_writes } = record.latencies;
-    metrics.push(Metric::exact(metric::WRITE_LATENCY_NS_P50, of_writes.quantile(0.5)));
-    for (times, p50, p99) in [
-        (at_leader, metric::LEADER_LATENCY_NS_P50, metric::LEADER_LATENCY_NS_P99),
-        (at_client, metric::CLIENT_LATENCY_NS_P50, metric::CLIENT_LATENCY_NS_P99),
-    ] {
-        metrics.extend([Metric::exact(p50, times.quantile(0.5)), Metric::exact(p99, times.quantile(0.99))]);
-    }
-    if let Some(one_way) = record.one_way_ns.filter(|&one_way| one_way > 0) {
+    metrics.extend([
+        Metric::exact(metric::WRITE_LATENCY_NS_P50, of_writes.quantile(0.5)),
+        Metric::exact(metric::LEADER_LATENCY_NS_P50, at_leader.quantile(0.5)),
+        Metric::exact(metric::LEADER_LATENCY_NS_P99, at_leader.quantile(0.99)),
+        Metric::exact(metric::CLIENT_LATENCY_NS_P50, summary.p50_ns),
+        Metric::exact(metric::CLIENT_LATENCY_NS_P99, summary.p99_ns),
+        Metric::exact(metric::CLIENT_LATENCY_NS_MEAN, requests.response.mean()),
+    ]);
+    if let Some(one_way) = record.one_way_ns.filter(|&one_way| one_way > 0 && summary.success >= 0.5) {
         let rounds = at_leader.quantile(0.5) / one_way as f64;
         metrics.extend(with_floor_ratio(metric::ROUNDS_PER_COMMIT, rounds, floors.delays));
     }
@@ -255,30 +195,23 @@ fn leader_share(record: &ExactRecord) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use protocol_core::{CommandId, ReplicaStatus, Slot, Time, Traffic};
+    use protocol_core::{Answered, CommandId, ReplicaStatus, Slot, Time, Traffic};
 
     use super::*;
 
     /// Returns the metrics of ten commits in five batches on two replicas.
     fn metrics(heap: Option<ThreadHeapCounts>, floors: Floors) -> Vec<Metric> {
-        let mut latencies = Latencies::default();
-        for id in 0..10 {
-            let submitted = Time(0);
-            let taken_up = Time(5);
-            let decided = Time(505);
-            let answered = Time(510);
-            let outcome = Ok(Slot(id));
-            latencies.record(&Answered {
-                id: CommandId(id),
-                submitted,
-                taken_up,
-                decided,
-                answered,
-                outcome,
-                output: 0,
-                spread: None,
-            });
-        }
+        let answered = |id| Answered {
+            id: CommandId(id),
+            submitted: Time(0),
+            taken_up: Time(5),
+            decided: Time(505),
+            answered: Time(510),
+            outcome: Ok(Slot(id)),
+            output: 0,
+            spread: None,
+        };
+        let latencies = Latencies::of_answers((0..10).map(answered));
         let replica = |messages: u64, bytes: u64| {
             let mut counters = Counters { proposals: 5, proposed_commands: 10, ..Counters::default() };
             counters.traffic[MessageKind::Protocol.index()] = Traffic { messages, bytes };
@@ -384,16 +317,5 @@ mod tests {
             "two sizes are too few"
         );
         assert!(fits.iter().all(|fit| fit.r_squared == 1.0));
-    }
-
-    #[test]
-    fn percentiles_are_those_of_the_nearest_rank() {
-        let mut times = TimeCounts::default();
-        assert!(times.quantile(0.5).is_nan());
-        [50, 15, 40, 20, 35].into_iter().for_each(|ns| times.record(ns));
-        // The example of the nearest-rank method: 15, 20, 35, 40, 50.
-        for (quantile, expected) in [(0.05, 15.0), (0.3, 20.0), (0.4, 20.0), (0.5, 35.0), (1.0, 50.0)] {
-            assert_eq!(times.quantile(quantile), expected, "{quantile}");
-        }
     }
 }

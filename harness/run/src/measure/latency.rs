@@ -11,8 +11,7 @@ use super::{PhaseTotals, RESAMPLES, quantile_of_blocks};
 /// Returns the detailed latency metrics of a phase, which supplement the metrics of every phase.
 pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
     let phase = PhaseTotals { record, seed };
-    let recorders = record.intervals.iter().map(|block| &block.recorder).chain(&record.tail);
-    let responses: Vec<_> = recorders.map(|recorder| &recorder.response).collect();
+    let responses: Vec<_> = record.windows().map(|window| &window.requests.response).collect();
     let mut metrics = distribution(&responses, Variant::Plain, seed);
     metrics.push(phase.mean(metric::SERVICE_NS_MEAN, |recorder| recorder.service_total_ns));
     for part in LatencyPart::ALL {
@@ -30,7 +29,7 @@ pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
 }
 
 /// Returns the further percentiles, the mean and the standard deviation of the requests that no stall delayed.
-pub(crate) fn latency_metrics_outside_stalls(windows: &[OutsideStalls], seed: u64) -> Vec<Metric> {
+pub(crate) fn latency_metrics_outside_stalls(windows: &[&OutsideStalls], seed: u64) -> Vec<Metric> {
     let responses: Vec<_> = windows.iter().map(|window| &window.response).collect();
     distribution(&responses, Variant::OutsideStalls, seed)
 }
@@ -48,7 +47,7 @@ fn distribution(blocks: &[&Histogram<u64>], variant: Variant, seed: u64) -> Vec<
 impl PhaseTotals<'_> {
     /// Returns the mean over acknowledged requests of a time whose exact sum is known.
     fn mean(&self, key: &Key, total_ns: impl Fn(&Recorder) -> u64) -> Metric {
-        self.ratio_of_ended(key, |recorder| (total_ns(recorder) as f64, recorder.service.len() as f64))
+        self.ratio(key, |block| total_ns(&block.window) as f64, |block| block.counts().answered as f64)
     }
 }
 

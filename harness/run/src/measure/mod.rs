@@ -12,6 +12,7 @@ mod outside_stalls;
 mod reads;
 mod target;
 mod virtual_faults;
+mod virtual_window;
 
 use consensus_bench_data::metric;
 use hdrhistogram::Histogram;
@@ -23,14 +24,14 @@ pub use consensus_bench_data::results::OF;
 use consensus_bench_data::threshold::run_delay_warning;
 pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST};
 pub use disks::{DiskCycle, disk_metrics, virtual_disk_metrics};
-pub use dissemination::{Churn, Dissemination, dissemination_metrics};
-pub use exact::{ExactRecord, Latencies, exact_metrics, growth_fits, growth_metrics};
+pub use dissemination::{Churn, dissemination_metrics};
+pub use exact::{ExactRecord, exact_metrics, growth_fits, growth_metrics};
 pub(crate) use exact::{closed_loop_metrics, message_variant_metrics};
 pub(crate) use generators::{GeneratorRecord, names as generator_names};
 pub use latency::latency_metrics;
 pub(crate) use latency::latency_metrics_outside_stalls;
 pub(crate) use outage::{
-    CyclePeriods, fault_cycle_with_periods, longest_gap_before, longest_outage, response_ns_p99,
+    CyclePeriods, before_fault, fault_cycle_with_periods, longest_gap_before, longest_outage, p99_ns,
     restart_metric,
 };
 pub use outage::{
@@ -39,15 +40,14 @@ pub use outage::{
 };
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
 pub(crate) use reads::{read_write_metrics, remove_floor_ratios};
-pub use target::{
-    Steadiness, derived_metrics, generator_kept_up, meets_target, outlasted_stress, overloaded_ns,
-    success_share,
-};
+pub use target::{derived_metrics, generator_kept_up, meets_target, outlasted_stress, overloaded_ns};
 pub use virtual_faults::virtual_fault_metrics;
+pub use virtual_window::Latencies;
 
 use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{Interval, Metric};
+use consensus_bench_load::ledger::{Counts, Tally};
 use consensus_bench_load::load::{BlockCounts, IntervalRecord, PhaseRecord, Recorder};
 use consensus_bench_stats::bootstrap_interval;
 
@@ -64,7 +64,7 @@ pub fn phase_metrics(record: &PhaseRecord, floors: Floors, seed: u64) -> Vec<Met
     let phase = PhaseTotals { record, seed };
     let mut metrics = vec![phase.throughput()];
     for (key, quantile) in metric::RESPONSE_PERCENTILES {
-        metrics.push(phase.quantile(key, quantile, |recorder| &recorder.response));
+        metrics.push(phase.quantile(key, quantile, |recorder| &recorder.requests.response));
     }
     metrics.push(phase.quantile(metric::SERVICE_NS_P50, 0.5, |recorder| &recorder.service));
     metrics.push(phase.quantile(metric::SERVICE_NS_P99, 0.99, |recorder| &recorder.service));
@@ -101,20 +101,21 @@ pub fn disturbances(metrics: &[Metric]) -> Vec<String> {
 
 /// Converts an interval's record to the form stored in results.
 pub fn interval(record: &IntervalRecord, phase_start_ns: u64) -> Interval {
-    let recorder = &record.recorder;
+    let Tally { counts, response } = &record.window.requests;
     let spent = counter_delta(record);
     let protocol = spent.of(MessageKind::Protocol);
     Interval {
         start_s: (record.start_ns - phase_start_ns) as f64 / 1e9,
         duration_s: record.duration_ns as f64 / 1e9,
         offered_per_s: record.offered_per_s,
-        sent: recorder.sent,
-        succeeded: recorder.succeeded,
-        failed: recorder.failed(),
-        mean_ns: if recorder.response.is_empty() { 0.0 } else { recorder.response.mean() },
-        p95_ns: recorder.response.value_at_quantile(0.95),
-        p99_ns: recorder.response.value_at_quantile(0.99),
-        p50_ns: recorder.response.value_at_quantile(0.5),
+        sent: counts.due,
+        answered: Some(counts.answered),
+        succeeded: counts.arrived,
+        failed: counts.unanswered(),
+        mean_ns: if response.is_empty() { 0.0 } else { response.mean() },
+        p95_ns: response.value_at_quantile(0.95),
+        p99_ns: response.value_at_quantile(0.99),
+        p50_ns: response.value_at_quantile(0.5),
         cpu_ns: record.cpu.map(|cpu| cpu.others_ns()),
         messages: protocol.messages,
         bytes: protocol.bytes,
@@ -140,34 +141,32 @@ impl PhaseTotals<'_> {
         ratio_of_blocks(key, &blocks.collect::<Vec<_>>(), self.seed)
     }
 
-    /// Returns a ratio over all requests that ended. Requests that ended after the phase form an extra block.
-    fn ratio_of_ended(&self, key: &Key, of: impl Fn(&Recorder) -> (f64, f64)) -> Metric {
-        let within = self.record.intervals.iter().map(|block| &block.recorder);
-        let blocks: Vec<(f64, f64)> = within.chain(&self.record.tail).map(of).collect();
-        ratio_of_blocks(key, &blocks, self.seed)
+    /// Returns a number of the ledger over all intervals, with its bootstrap interval. `of` gets counts and their length.
+    fn of_counts(&self, key: &Key, n: u64, of: fn(Counts, u64) -> f64) -> Metric {
+        let total = |blocks: &[&IntervalRecord]| {
+            let counts = blocks.iter().map(|block| block.counts()).sum();
+            of(counts, blocks.iter().map(|block| block.duration_ns).sum())
+        };
+        let blocks = &self.record.intervals;
+        let bounds = bootstrap_interval(blocks, RESAMPLES, self.seed, total);
+        Metric::measured(key, total(&blocks.iter().collect::<Vec<_>>()), bounds, n)
     }
 
     fn throughput(&self) -> Metric {
-        self.ratio(
-            metric::THROUGHPUT_PER_S,
-            |block| block.recorder.succeeded as f64,
-            |block| block.duration_ns as f64 / 1e9,
-        )
+        let seconds = self.record.duration_ns() / 1_000_000_000;
+        self.of_counts(metric::THROUGHPUT_PER_S, seconds, |counts, duration_ns| {
+            counts.rate_per_s(duration_ns)
+        })
     }
 
     fn quantile(&self, key: &Key, quantile: f64, of: impl Fn(&Recorder) -> &Histogram<u64>) -> Metric {
-        let tail = self.record.tail.iter();
-        let blocks: Vec<&Histogram<u64>> =
-            self.record.intervals.iter().map(|block| &block.recorder).chain(tail).map(of).collect();
+        let blocks: Vec<&Histogram<u64>> = self.record.windows().map(of).collect();
         quantile_of_blocks(key, quantile, &blocks, self.seed)
     }
 
-    /// Returns the share of ended requests that were acknowledged.
     fn success(&self) -> Metric {
-        let success = self.ratio_of_ended(metric::SUCCESS_RATIO, |recorder| {
-            let succeeded = recorder.service.len() as f64;
-            (succeeded, succeeded + recorder.failed() as f64)
-        });
+        let due = self.record.intervals.iter().map(|block| block.counts().due).sum();
+        let success = self.of_counts(metric::SUCCESS_RATIO, due, |counts, _| counts.success());
         Metric { upper: success.upper.map(|upper| upper.min(1.0)), ..success }
     }
 
@@ -185,7 +184,7 @@ impl PhaseTotals<'_> {
     }
 
     fn counted_costs(&self, floors: Floors) -> Vec<Metric> {
-        let commits = |block: &IntervalRecord| block.recorder.succeeded as f64;
+        let commits = |block: &IntervalRecord| block.counts().arrived as f64;
         let protocol = |block: &IntervalRecord| counter_delta(block).of(MessageKind::Protocol);
         let messages =
             self.ratio(metric::MESSAGES_PER_COMMIT, |block| protocol(block).messages as f64, commits);
@@ -237,7 +236,7 @@ impl PhaseTotals<'_> {
             self.ratio(
                 metric::GENERATOR_CPU_NS_PER_REQUEST,
                 |block| cpu_or_nan(block, |cpu| cpu.thread_ns),
-                |block| block.recorder.sent as f64,
+                |block| block.counts().due as f64,
             ),
         ];
         costs.into_iter().chain(control).collect()
@@ -245,7 +244,7 @@ impl PhaseTotals<'_> {
 
     /// Returns metrics of how well the generator kept its schedule, and of the run delay.
     fn generator_metrics(&self) -> Vec<Metric> {
-        let lateness = &self.record.lateness;
+        let lateness = self.record.lateness();
         let late = lateness.value_at_quantile(0.99) as f64;
         let mut metrics = vec![
             Metric::measured(metric::LATENESS_NS_P99, late, None, lateness.len()),

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::results::{FaultCycle, FaultResult, FaultTimeline, Metric};
-use consensus_bench_load::load::RequestEnd;
+use consensus_bench_load::ledger::{RequestEnd, Tally, Times};
 use consensus_bench_stats::{self as stats, median_interval, nearest_rank};
 
 /// The share of the rate before the fault that counts as recovered.
@@ -85,15 +85,12 @@ pub(crate) fn fault_cycle_with_periods(
         first_commit_ns: first_ack.map(|at| at - since),
         recovered_ns: recovered.map(|at| at - since),
         backlog_drain_ns: first_ack.and_then(|first| cycle.backlog_drain_ns(first)),
-        p99_before_ns: response_ns_p99(cycle.requests_due_in(marks.calm_ns, marks.fault_ns)).unwrap_or(0),
-        p99_during_ns: response_ns_p99(
+        p99_before_ns: p99_ns(&before_fault(&cycle.requests, marks)).unwrap_or(0),
+        p99_during_ns: p99_ns(&Tally::of(
             periods.during.iter().flat_map(|time| cycle.requests_due_in(time.start, time.end)),
-        )
+        ))
         .unwrap_or(0),
-        failed: cycle
-            .requests_due_in(marks.fault_ns, marks.watched_ns)
-            .filter(|one| !one.acknowledged)
-            .count() as u64,
+        failed: Tally::of(cycle.requests_due_in(marks.fault_ns, marks.watched_ns)).counts.unanswered(),
         acknowledged_during: periods
             .in_force
             .iter()
@@ -108,8 +105,7 @@ pub(crate) fn fault_cycle_with_periods(
 
 /// Returns the number of requests that were both due and acknowledged within `time`.
 fn count_acknowledged<'a>(requests: impl IntoIterator<Item = &'a RequestEnd>, time: &Range<u64>) -> u64 {
-    let counts =
-        |one: &&RequestEnd| one.acknowledged && one.intended_ns >= time.start && one.ended_ns < time.end;
+    let counts = |one: &&RequestEnd| one.is_answered() && one.due_ns >= time.start && one.ended_ns < time.end;
     requests.into_iter().filter(counts).count() as u64
 }
 
@@ -143,17 +139,17 @@ impl<'a> CycleTrace<'a> {
     fn new(trace: &[RequestEnd], marks: &'a FaultMarks) -> Self {
         let span = marks.calm_ns..marks.watched_ns;
         let mut requests: Vec<RequestEnd> =
-            trace.iter().filter(|one| span.contains(&one.intended_ns)).copied().collect();
-        requests.sort_by_key(|one| one.intended_ns);
-        let in_time = trace.iter().filter(|one| one.acknowledged && span.contains(&one.ended_ns));
+            trace.iter().filter(|one| span.contains(&one.due_ns)).copied().collect();
+        requests.sort_by_key(|one| one.due_ns);
+        let in_time = trace.iter().filter(|one| one.is_answered() && span.contains(&one.ended_ns));
         let mut acks: Vec<u64> = in_time.map(|one| one.ended_ns).collect();
         acks.sort_unstable();
         CycleTrace { marks, requests, acks }
     }
 
     fn requests_due_in(&self, from: u64, to: u64) -> impl Iterator<Item = &RequestEnd> {
-        let later = &self.requests[self.requests.partition_point(|one| one.intended_ns < from)..];
-        later.iter().take_while(move |one| one.intended_ns < to)
+        let later = &self.requests[self.requests.partition_point(|one| one.due_ns < from)..];
+        later.iter().take_while(move |one| one.due_ns < to)
     }
 
     fn acks_in(&self, from: u64, to: u64) -> usize {
@@ -181,7 +177,7 @@ impl<'a> CycleTrace<'a> {
         if !due_after {
             return self.acks.get(self.acks.partition_point(|&at| at < since)).copied();
         }
-        let ended = self.requests_due_in(since, self.marks.watched_ns).filter(|one| one.acknowledged);
+        let ended = self.requests_due_in(since, self.marks.watched_ns).filter(|one| one.is_answered());
         ended.map(|one| one.ended_ns).filter(|&at| at < self.marks.watched_ns).min()
     }
 
@@ -213,7 +209,7 @@ impl<'a> CycleTrace<'a> {
     fn backlog_drain_ns(&self, first: u64) -> Option<u64> {
         let mut ends: Vec<u64> = self.requests.iter().map(|one| one.ended_ns).collect();
         ends.sort_unstable();
-        let mut steps: Vec<(u64, i64)> = self.requests.iter().map(|one| (one.intended_ns, 1)).collect();
+        let mut steps: Vec<(u64, i64)> = self.requests.iter().map(|one| (one.due_ns, 1)).collect();
         steps.extend(ends.into_iter().map(|at| (at, -1)));
         // At equal times, an end sorts before a start.
         steps.sort_unstable();
@@ -231,10 +227,20 @@ impl<'a> CycleTrace<'a> {
     }
 }
 
-pub(crate) fn response_ns_p99<'a>(requests: impl Iterator<Item = &'a RequestEnd>) -> Option<u64> {
-    let mut times: Vec<u64> = requests.map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
-    times.sort_unstable();
-    nearest_rank(&times, 0.99)
+/// Returns the 99th percentile of the response times, or `None` if no request was due.
+pub(crate) fn p99_ns(requests: &Tally) -> Option<u64> {
+    Some(requests.response.quantile(0.99)).filter(|ns| !ns.is_nan()).map(|ns| ns as u64)
+}
+
+/// Returns the requests of the undisturbed period. Their window ends early by the period's slowest answer, because the
+/// fault affects the requests in flight. Leaving out only those would remove slow requests more often than fast ones.
+pub(crate) fn before_fault(trace: &[RequestEnd], marks: &FaultMarks) -> Tally {
+    let due_before =
+        |end_ns: u64| trace.iter().filter(move |one| (marks.calm_ns..end_ns).contains(&one.due_ns));
+    let answered =
+        due_before(marks.fault_ns).filter(|one| one.is_answered() && one.ended_ns < marks.fault_ns);
+    let slowest_ns = answered.map(|one| one.response_ns).max().unwrap_or(0);
+    Tally::of(due_before(marks.fault_ns - slowest_ns))
 }
 
 /// Returns the medians over the cycles of one fault, with their confidence intervals or ranges.
@@ -382,7 +388,7 @@ mod tests {
                     let queued = (outage.end..drained).contains(&due);
                     if queued { outage.end * MS + (due - outage.start + 1) * MS / 2 } else { (due + 1) * MS }
                 };
-                RequestEnd { intended_ns: due * MS, ended_ns: at.max((due + 1) * MS), acknowledged: true }
+                RequestEnd::answered(due * MS, at.max((due + 1) * MS))
             })
             .collect();
         ended.sort_by_key(|one| one.ended_ns);
@@ -401,6 +407,14 @@ mod tests {
         assert!((295 * MS..=305 * MS).contains(&drain), "two per millisecond for 300 waiting: {drain}");
         assert_eq!((cycle.p99_before_ns, cycle.failed), (MS, 0));
         assert!(cycle.p99_during_ns > 280 * MS);
+    }
+
+    #[test]
+    fn the_period_before_a_fault_keeps_its_share_of_slow_requests() {
+        let request =
+            |ms: u64| RequestEnd::answered(ms * MS, (ms + if ms.is_multiple_of(70) { 500 } else { 1 }) * MS);
+        let trace: Vec<RequestEnd> = (500..4_500).map(request).collect();
+        assert_eq!(fault_cycle(&trace, &marks(true)).p99_before_ns, 500 * MS);
     }
 
     #[test]

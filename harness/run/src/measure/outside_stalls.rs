@@ -3,7 +3,7 @@
 
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::{Metric, left_out, may_leave_out};
-use consensus_bench_load::load::{OutsideStalls, PhaseRecord};
+use consensus_bench_load::load::OutsideStalls;
 use consensus_bench_load::machine::quota::Periods;
 use consensus_bench_load::quantity;
 use hdrhistogram::Histogram;
@@ -24,7 +24,7 @@ const MAX_LATENESS_FACTOR: f64 = 10.0;
 /// system with this quota always has these waits.
 pub(crate) fn metrics_outside_stalls(
     all: &[Metric],
-    windows: &[OutsideStalls],
+    windows: &[&OutsideStalls],
     delays: &Histogram<u64>,
     periods: Periods,
     seed: u64,
@@ -58,7 +58,7 @@ pub(crate) fn metrics_outside_stalls(
 }
 
 /// Returns the reasons why a phase's numbers are unreliable even though its stalls are known.
-pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metric]) -> Vec<String> {
+pub(crate) fn disturbances_outside_stalls(lateness: &Histogram<u64>, metrics: &[Metric]) -> Vec<String> {
     let found = |key: &Key| metrics.iter().find(|metric| metric.key == key);
     let value = |key: &Key| found(key).map(|metric| metric.value);
     let mut reasons = Vec::new();
@@ -82,7 +82,7 @@ pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metri
     {
         reasons.push(format!("the generator reached {:.1} % of the offered load{because}", achieved * 100.0));
     }
-    let late = record.lateness.value_at_quantile(0.5) as f64;
+    let late = lateness.value_at_quantile(0.5) as f64;
     if let Some(usual) =
         value(metric::WAKE_UP_DELAY_NS_P50).filter(|&usual| late > MAX_LATENESS_FACTOR * usual)
     {
@@ -131,16 +131,10 @@ mod tests {
             .map(|(key, quantile)| quantile_of_blocks(key, quantile, &[&all], 1))
             .to_vec();
         let delays = times(1_000, 0.06);
-        let windows = [window(times(remaining, 6.0), left_out)];
+        let windows = [&window(times(remaining, 6.0), left_out)];
         let outside = metrics_outside_stalls(&metrics, &windows, &delays, periods, 1);
         metrics.extend(outside);
-        let record = PhaseRecord {
-            intervals: Vec::new(),
-            tail: None,
-            lateness: times(10, 0.1),
-            run_delay_ratio: None,
-        };
-        let reasons = disturbances_outside_stalls(&record, &metrics);
+        let reasons = disturbances_outside_stalls(&times(10, 0.1), &metrics);
         let median =
             metrics.iter().find(|metric| metric.key.name() == "response_ns_p50_outside_stalls").unwrap();
         (median.value / MS, metrics, reasons)
@@ -163,7 +157,7 @@ mod tests {
 
     #[test]
     fn every_statistic_of_the_response_times_leaves_out_the_same_requests() {
-        let metrics = crate::measure::latency_metrics_outside_stalls(&[window(times(1_000, 6.0), 400)], 1);
+        let metrics = crate::measure::latency_metrics_outside_stalls(&[&window(times(1_000, 6.0), 400)], 1);
         let value = |key: &Key| {
             metrics.iter().find(|metric| metric.key == key.with(Variant::OutsideStalls)).unwrap().value / MS
         };

@@ -7,11 +7,7 @@ use consensus_bench_data::results::{
 };
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{PhaseKind, Target};
-use consensus_bench_load::load::{BlockCounts, PhaseRecord};
 
-/// The share of the offered load that the generator must reach to count as keeping up. Sending the rest late only
-/// lengthens response times, which count from the due time.
-const MIN_SENT_SHARE: f64 = 0.97;
 /// An interval counts as recovered if its p99 is within this factor of the steady p99.
 const RECOVERED_P99_FACTOR: f64 = 1.1;
 /// The number of consecutive intervals that must count as recovered, so that one lucky interval is not enough.
@@ -22,51 +18,11 @@ const SETTLED_TAIL_DIVISOR: usize = 4;
 /// The share of the steady intervals whose p99 counts as usual.
 const STEADY_P99_QUANTILE: f64 = 0.9;
 
-/// A summary of a whole phase at one rate.
-#[derive(Clone, Copy, Debug)]
-pub struct Steadiness {
-    /// The commits per second within the phase.
-    pub achieved_per_s: f64,
-    /// The share of requests that succeeded within the phase. A growing backlog lowers it.
-    pub success_within: f64,
-    /// The median response time, including requests that ended after the phase.
-    pub p50_ns: u64,
-    /// The 99th percentile of those response times.
-    pub p99_ns: u64,
-    /// Whether the generator reached the rate.
-    pub generator_kept_up: bool,
-}
-
-impl Steadiness {
-    /// Summarises a record, whose `tail` must already be filled in.
-    pub fn of(record: &PhaseRecord) -> Self {
-        let blocks = &record.intervals;
-        let recorders = || blocks.iter().map(|block| &block.recorder);
-        let seconds = blocks.iter().map(|block| block.duration_ns as f64 / 1e9).sum::<f64>();
-        let succeeded: u64 = recorders().map(|recorder| recorder.succeeded).sum();
-        let asked: u64 = recorders().map(|recorder| recorder.sent + recorder.shed).sum();
-        let covered: u64 = blocks.iter().map(|block| block.covered_ns).sum();
-        let lasted: u64 = blocks.iter().map(|block| block.duration_ns).sum();
-        let responses: Vec<_> = recorders().chain(&record.tail).map(|recorder| &recorder.response).collect();
-        let counts = BlockCounts::of(&responses);
-        let all: Vec<usize> = (0..responses.len()).collect();
-        let quantile = |quantile| counts.quantile(quantile, &all.iter().collect::<Vec<_>>()) as u64;
-        Steadiness {
-            achieved_per_s: succeeded as f64 / seconds.max(f64::MIN_POSITIVE),
-            success_within: succeeded as f64 / asked.max(1) as f64,
-            p50_ns: quantile(0.5),
-            p99_ns: quantile(0.99),
-            generator_kept_up: covered as f64 >= MIN_SENT_SHARE * lasted as f64,
-        }
-    }
-}
-
 /// Adds the metrics that depend on several phases: the throughput summary, the breaking point and the recovery time.
 pub fn derived_metrics(plan: &Plan, knee: Option<(Knee, Vec<CurvePoint>)>, row: &mut Row) {
     if let Some((knee, curve)) = knee {
-        let measured = plan.measured_phase().and_then(|index| row.phases.get(index));
-        let intervals = measured.map_or(&[][..], |phase| &phase.intervals);
-        let summary = throughput_summary(intervals, &plan.target, knee, curve);
+        let intervals: Vec<Interval> = row.measured_intervals().copied().collect();
+        let summary = throughput_summary(&intervals, &plan.target, knee, curve);
         row.metrics.extend(summary_metrics(&summary));
         row.throughput = Some(summary);
     }
@@ -85,14 +41,10 @@ pub fn derived_metrics(plan: &Plan, knee: Option<(Knee, Vec<CurvePoint>)>, row: 
     }
 }
 
-/// Returns the share of an interval's requests that succeeded within it.
-pub fn success_share(interval: &Interval) -> f64 {
-    interval.succeeded as f64 / interval.sent.max(interval.succeeded).max(1) as f64
-}
-
-/// Returns whether an interval met the latency target.
+/// Returns whether an interval met the latency target without a growing queue.
 pub fn meets_target(interval: &Interval, target: &Target) -> bool {
-    target.holds(interval.p99_ns, success_share(interval))
+    let unfailed = 1.0 - interval.failed as f64 / interval.sent.max(1) as f64;
+    target.holds(interval.p99_ns, unfailed) && interval.pace() >= target.success
 }
 
 /// Returns how long the stress phase missed the latency target at its end, if it did. This determines the size of the
@@ -122,7 +74,7 @@ fn throughput_summary(
 ) -> ThroughputSummary {
     let seconds: f64 = intervals.iter().map(|interval| interval.duration_s).sum();
     let succeeded: u64 = intervals.iter().map(|interval| interval.succeeded).sum();
-    let of_ramp = intervals.iter().map(|interval| (achieved_per_s(interval), success_share(interval)));
+    let of_ramp = intervals.iter().map(|interval| (achieved_per_s(interval), interval.pace()));
     let steps = of_ramp.chain(curve.iter().map(|point| (point.achieved_per_s, point.success)));
     let best = |least_success: f64| {
         let succeeded = steps.clone().filter(|(_, success)| *success >= least_success);
@@ -204,7 +156,7 @@ fn recovery(phase: &PhaseResult, steady_p99: Option<f64>, target: &Target) -> Op
     let for_good = phase.intervals.iter().rposition(misses).map(|last_miss| last_miss + 1);
     let back = back.or(for_good
         .filter(|first| SETTLED_TAIL_DIVISOR * (phase.intervals.len() - first) >= phase.intervals.len()))?;
-    // Requests count in the interval in which they end, so the backlog was gone when the first recovered interval
+    // Requests count in the interval in which they were due, so the backlog was gone when the first recovered interval
     // began.
     let start_ns = |index: usize| phase.intervals[index].start_s * 1e9;
     Some(Metric::measured(
@@ -226,6 +178,7 @@ mod tests {
             duration_s: 0.5,
             offered_per_s: offered,
             sent: (offered * 0.5) as u64,
+            answered: Some((offered * 0.5) as u64),
             succeeded,
             failed: 0,
             mean_ns: 0.0,

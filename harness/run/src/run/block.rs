@@ -9,6 +9,7 @@ use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Hooks, Phase, PhaseKind};
+use consensus_bench_load::ledger::{Summary, Tally};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_stats::median;
 use protocol_core::ProcessUse;
@@ -42,8 +43,8 @@ impl BlockShape {
         BlockShape { clients, commands, rounds: 1, with_latencies: false, limit: ROUND_LIMIT }
     }
 
-    /// Runs one round of this shape, and returns a shape whose rounds take about `length`. Each client gets at least
-    /// `fewest_each` commands.
+    /// Runs one round of this shape, and returns a shape whose rounds take about `length`. All clients get equally many commands, and
+    /// at least `fewest_each`.
     pub fn sized_to(
         self,
         closed: &ClosedStage,
@@ -52,7 +53,8 @@ impl BlockShape {
     ) -> Result<Self, RunError> {
         let took = closed.round(self.clients, self.commands, self.limit)?;
         let commands = (per_s(self.commands, took) * length.as_secs_f64()) as u64;
-        Ok(BlockShape { commands: commands.max(fewest_each * self.clients as u64).max(1), ..self })
+        let clients = self.clients as u64;
+        Ok(BlockShape { commands: (commands / clients).max(fewest_each).max(1) * clients, ..self })
     }
 }
 
@@ -61,8 +63,8 @@ impl BlockShape {
 pub struct MeasuredBlock {
     /// The rounds, in the order in which they ran.
     pub rounds: Vec<MeasuredRound>,
-    /// The latency of each command in nanoseconds, ascending. It is empty unless the shape requested latencies.
-    pub latencies_ns: Vec<u64>,
+    /// The requests of all rounds. They have response times only if the shape requested latencies.
+    pub requests: Tally,
     /// The share of the time in which a runnable thread of this process had no core. It is `None` for a replica
     /// program, or if the system does not report it.
     pub run_delay: Option<f64>,
@@ -90,6 +92,11 @@ impl MeasuredRound {
 }
 
 impl MeasuredBlock {
+    /// Returns the success and the response times of all rounds together.
+    pub fn summary(&self) -> Summary {
+        self.requests.summary(self.rounds.iter().map(|round| round.took.as_nanos() as u64).sum())
+    }
+
     /// Returns the median of the rounds' commits per second.
     pub fn throughput_per_s(&self) -> f64 {
         median(&mut self.rounds.iter().map(MeasuredRound::per_s).collect::<Vec<_>>()).unwrap_or_default()
@@ -121,15 +128,16 @@ pub fn launch_serving(job: &Job, plan: &Plan, folder: &Path) -> Result<ClosedSta
 pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<MeasuredBlock, RunError> {
     let BlockShape { clients, commands, limit, .. } = shape;
     let mut rounds = Vec::new();
-    let mut latencies_ns = Vec::new();
+    let mut requests = Tally::default();
     let mut is_of_processes = false;
     let mut waited_before = run_delay_ns();
     for _ in 0..shape.rounds {
         check_operations(closed);
         let before = CpuReading::now(closed);
-        let (took, times) = measured_part(|| match shape.with_latencies {
+        let counted = closed.counts();
+        let (took, timed) = measured_part(|| match shape.with_latencies {
             true => closed.timed_round(clients, commands, limit),
-            false => Ok((closed.round(clients, commands, limit)?, Vec::new())),
+            false => Ok((closed.round(clients, commands, limit)?, Tally::default())),
         })?;
         let cpu_ns = CpuReading::now(closed).since(&before);
         // A replica program's thread also waits for its own child process, so its run delay does not indicate other
@@ -137,13 +145,15 @@ pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<Measure
         waited_before = waited_before.filter(|_| !matches!(before, CpuReading::Replayed(_)));
         is_of_processes |= matches!(before, CpuReading::Processes(_));
         rounds.push(MeasuredRound { commits: commands, took, cpu_ns });
-        latencies_ns.extend(times.iter().map(|took| took.as_nanos() as u64));
+        requests.append(match shape.with_latencies {
+            true => timed,
+            false => Tally { counts: closed.counts() - counted, ..timed },
+        });
     }
     let waited = run_delay_ns().zip(waited_before).map(|(now, before)| now.saturating_sub(before));
     let lasted: Duration = rounds.iter().map(|round| round.took).sum();
     let run_delay = waited.map(|waited| waited as f64 / lasted.as_nanos().max(1) as f64);
-    latencies_ns.sort_unstable();
-    Ok(MeasuredBlock { rounds, latencies_ns, run_delay, is_of_processes })
+    Ok(MeasuredBlock { rounds, requests, run_delay, is_of_processes })
 }
 
 /// Measures a block of an open loop on a fresh cluster. It runs like any scenario, including the safety check.
@@ -251,7 +261,7 @@ mod tests {
         let cost = |cpu_ns: [Option<u64>; 3], is_of_processes| {
             let round = |cpu_ns| MeasuredRound { commits: 10, took: Duration::from_secs(1), cpu_ns };
             let rounds = cpu_ns.map(round).to_vec();
-            MeasuredBlock { rounds, latencies_ns: Vec::new(), run_delay: None, is_of_processes }
+            MeasuredBlock { rounds, requests: Tally::default(), run_delay: None, is_of_processes }
                 .cpu_ns_per_commit()
         };
         assert_eq!(cost([100, 200, 900].map(Some), false), Some(20.0));

@@ -162,7 +162,9 @@ impl Estimator {
         let speed = self.speed(job);
         let commits = (exact.warm_up_commits + exact.commits) as f64;
         let of_size = |&replicas: &usize| {
-            let closed = exact.clients.iter().map(|&clients| commits * speed.commit_s(replicas, clients));
+            let closed = exact.clients.iter().map(|&clients| {
+                exact.closed_loop_commits(clients) as f64 * speed.commit_s(replicas, clients)
+            });
             let open = exact.rates_per_s.iter().map(|rate_per_s| {
                 commits * speed.commit_s(replicas, 1)
                     + exact.commits as f64 / rate_per_s * speed.idle_s(replicas)

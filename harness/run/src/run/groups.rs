@@ -13,10 +13,10 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::ledger::{Tally, Times};
 use consensus_bench_load::load::{ClosedLoop, ClosedLoopError};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::quantity::{self, in_unit};
-use consensus_bench_stats::nearest_rank;
 use protocol_core::{Cluster, LaunchError, Order};
 use tokio::task::JoinError;
 
@@ -31,7 +31,7 @@ use crate::safety::{Claims, settle_and_check};
 /// The time for which all groups are measured while idle.
 pub(super) const IDLE_DURATION: Duration = Duration::from_secs(2);
 /// The busy group receives commands until it has had `MAX_BUSY_COMMANDS` of them, or for the time `MAX_BUSY_DURATION`.
-pub(super) const MAX_BUSY_COMMANDS: usize = 20_000;
+pub(super) const MAX_BUSY_COMMANDS: u64 = 20_000;
 pub(super) const MAX_BUSY_DURATION: Duration = Duration::from_secs(2);
 /// The number of idle groups that each get a command meanwhile, one after the other.
 const PROBED_IDLE_GROUPS: usize = 200;
@@ -273,6 +273,8 @@ impl<'a> Groups<'a> {
             ]
             .concat(),
         );
+        let counts = busy.counts + idle.counts;
+        metrics.push(Metric::measured(metric::SUCCESS_RATIO, counts.success(), None, counts.due));
         Ok(metrics)
     }
 
@@ -345,43 +347,41 @@ fn measure_idle_cores() -> Option<f64> {
     Some(spent.process_ns as f64 / started.elapsed().as_nanos() as f64)
 }
 
-/// Sends one command to each group in turn, and returns the latencies.
-async fn send_one_to_each(loops: Vec<Arc<ClosedLoop>>) -> Result<Vec<Duration>, ClosedLoopError> {
-    let mut took = Vec::with_capacity(loops.len());
+/// Sends one command to each group in turn, and returns their tally.
+async fn send_one_to_each(loops: Vec<Arc<ClosedLoop>>) -> Result<Tally, ClosedLoopError> {
+    let mut requests = Tally::default();
     for clients in loops {
-        took.extend(clients.timed_round(1, 1, STEP_TIMEOUT).await?.1);
+        requests.append(clients.timed_round(1, 1, STEP_TIMEOUT).await?.1);
     }
-    Ok(took)
+    Ok(requests)
 }
 
-/// Loads the first group while sending commands to some of the others. Returns the latencies of the busy group and of
+/// Loads the first group while sending commands to some of the others. Returns the tallies of the busy group and of
 /// the idle groups.
 async fn run_busy_and_idle(
     loops: Vec<Arc<ClosedLoop>>,
     clients: usize,
-) -> Result<(Vec<Duration>, Vec<Duration>), ClosedLoopError> {
+) -> Result<(Tally, Tally), ClosedLoopError> {
     let others = loops.iter().skip(1).take(PROBED_IDLE_GROUPS).cloned().collect();
     let busy = async {
         let started = Instant::now();
-        let mut took = Vec::new();
-        while took.len() < MAX_BUSY_COMMANDS && started.elapsed() < MAX_BUSY_DURATION {
+        let mut requests = Tally::default();
+        while requests.counts.answered < MAX_BUSY_COMMANDS && started.elapsed() < MAX_BUSY_DURATION {
             // The rounds double in size, so that a slow protocol ends as soon as a fast protocol.
-            took.extend(loops[0].timed_round(clients, took.len().max(clients) as u64, STEP_TIMEOUT).await?.1);
+            let commands = requests.counts.answered.max(clients as u64);
+            requests.append(loops[0].timed_round(clients, commands, STEP_TIMEOUT).await?.1);
         }
-        Ok(took)
+        Ok(requests)
     };
     tokio::try_join!(busy, send_one_to_each(others))
 }
 
 /// Returns the median and the 99th percentile.
-fn percentiles([p50, p99]: [&Key; 2], times: &[Duration]) -> Vec<Metric> {
-    let mut times: Vec<u64> = times.iter().map(|time| time.as_nanos() as u64).collect();
-    times.sort_unstable();
+fn percentiles([p50, p99]: [&Key; 2], requests: &Tally) -> Vec<Metric> {
     let at = |(key, quantile)| {
-        let ns = nearest_rank(&times, quantile)?;
-        Some(Metric::measured(key, ns as f64, None, times.len() as u64))
+        Metric::measured(key, requests.response.quantile(quantile), None, requests.counts.due)
     };
-    [(p50, 0.5), (p99, 0.99)].into_iter().filter_map(at).collect()
+    [(p50, 0.5), (p99, 0.99)].into_iter().map(at).filter(|metric| metric.value.is_finite()).collect()
 }
 
 #[cfg(test)]

@@ -176,7 +176,8 @@ fn exact_needs(job: &Job, exact: &ExactPlan, logs: &mut Logs) -> Vec<Needs> {
         let seconds = count * (exact.topologies.len() * replicas) as f64 * SIMULATED_COMMIT_S;
         let commands = Commands { replicas, count, limit_s: f64::INFINITY, at_once: 1 };
         for &clients in &exact.clients {
-            let kept = logs.bytes(Commands { at_once: clients, ..commands });
+            let count = exact.closed_loop_commits(clients) as f64;
+            let kept = logs.bytes(Commands { count, at_once: clients, ..commands });
             parts.push(Needs::new(seconds, kept + in_flight_bytes(plan, replicas as f64, clients as f64)));
         }
         for &rate_per_s in &exact.rates_per_s {

@@ -104,14 +104,15 @@ pub fn set_rate(plan: &mut Plan, rate_per_s: f64) {
     }
 }
 
-/// Makes the measured phase as long as it takes to send this many requests at its rate.
+/// Makes each measured phase as long as it takes to send this many requests at its rate.
 pub fn set_samples(plan: &mut Plan, requests: u64) {
-    let measured = plan.measured_phase().map(|index| &mut plan.phases[index]);
-    let Some(phase) = measured.filter(|phase| phase.ramp.is_none() && phase.rate_per_s > 0.0) else {
+    let Some(kind) = plan.measured_kind().filter(|_| plan.measured_ramp().is_none()) else {
         return note!("{}: it measures no phase of constant load, so --samples changes nothing", plan.name);
     };
-    phase.requests = Some(requests);
-    phase.duration_s = requests as f64 / phase.rate_per_s;
+    for phase in plan.phases.iter_mut().filter(|phase| phase.kind == kind && phase.rate_per_s > 0.0) {
+        phase.requests = Some(requests);
+        phase.duration_s = requests as f64 / phase.rate_per_s;
+    }
     // The scenario's description may name its own number of samples.
     plan.about = format!("{requests} requests, set by --samples");
 }

@@ -94,8 +94,11 @@ pub fn for_overview(mut plan: Plan) -> Plan {
         phase.duration_s = most.map_or(phase.duration_s, |(_, most_s)| phase.duration_s.min(*most_s));
     }
     let is_constant = plan.work == Work::Load && plan.phases.iter().all(|phase| phase.ramp.is_none());
-    if let Some(index) = plan.measured_phase().filter(|_| is_constant) {
-        plan.phases[index].duration_s = LOW_LOAD_S;
+    if let Some(kind) = plan.measured_kind().filter(|_| is_constant) {
+        plan.phases
+            .iter_mut()
+            .filter(|phase| phase.kind == kind)
+            .for_each(|phase| phase.duration_s = LOW_LOAD_S);
     }
     let is_real = !plan.work.is_virtual();
     match &mut plan.work {

@@ -19,8 +19,8 @@ type CellColumn = (&'static str, fn(&ExactCell) -> Option<Shown>);
 
 const TIMES: [CellColumn; 4] = [
     ("rate", |cell| value(cell, metric::THROUGHPUT_PER_S)),
-    ("p50", |cell| value(cell, metric::CLIENT_LATENCY_NS_P50)),
-    ("p99", |cell| value(cell, metric::CLIENT_LATENCY_NS_P99)),
+    ("p50", |cell| cell.number(metric::CLIENT_LATENCY_NS_P50).map(Shown::from)),
+    ("p99", |cell| cell.number(metric::CLIENT_LATENCY_NS_P99).map(Shown::from)),
     ("recovery", |cell| value(cell, metric::RECOVERY_NS)),
 ];
 const LIMIT: CellColumn =

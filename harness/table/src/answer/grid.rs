@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Number, NumberKind};
 use consensus_bench_data::row::Row;
 use textwrap::core::display_width;
 
 use super::NamedRows;
 use crate::column::{Column, Shown};
-use crate::quantity::NOTHING;
+use crate::quantity::{self, NOTHING};
 use crate::{Cell, Table, distinct};
 
 /// The mark before a value whose interval is not shown, although its ends differ by a factor of two or more.
@@ -103,7 +104,24 @@ impl Grid {
                 grid.lines.iter_mut().for_each(|line| drop(line.cells.remove(at)));
             }
         }
-        grid
+        grid.with_success()
+    }
+
+    /// Adds a column with the success if the table has times of requests, and some of these got no answer.
+    fn with_success(mut self) -> Grid {
+        let head = metric::SUCCESS_RATIO.quantity().head;
+        let success = |line: &Line| {
+            let numbers = line.cells.iter().flatten().filter_map(|shown| shown.number.as_ref());
+            numbers.filter_map(|number| number.success).reduce(f64::min)
+        };
+        let has_failures = self.lines.iter().filter_map(success).any(|success| success < 1.0);
+        if has_failures && !self.heads.iter().any(|known| known == head) {
+            self.heads.push(head.into());
+            for line in &mut self.lines {
+                line.cells.push(success(line).map(|success| Shown::text(quantity::share(success))));
+            }
+        }
+        self
     }
 
     /// Returns tables with a line for each case, and a column for each quantity and row. A table takes as many quantities

@@ -28,10 +28,7 @@ pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
     }
     let statistics = [metric::RESPONSE_NS_MEAN, metric::RESPONSE_NS_SD, metric::RESPONSE_NS_P50];
     let statistics = statistics.into_iter().chain(PERCENTILES.map(|(key, _)| key));
-    let failures = named.names(|row| success(row).is_some_and(|success| success < 1.0));
-    let columns =
-        statistics.map(statistic_column).chain(failures.map(|_| Column::metric(metric::SUCCESS_RATIO)));
-    let times = Grid::of_rows(&caption(named), named, &columns.collect::<Vec<_>>());
+    let times = Grid::of_rows(&caption(named), named, &statistics.map(statistic_column).collect::<Vec<_>>());
     let mean = Column::text("mean", |row| Some(in_unit(row.metric(metric::SERVICE_NS_MEAN)?.value, "ns")));
     let own_fsync = named.names(|row| row.fsync.is_some()).map(|_| FSYNC_LEGEND.into());
     let parts = Grid::of_rows(
@@ -49,12 +46,8 @@ pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
     }
 }
 
-fn success(row: &Row) -> Option<f64> {
-    Some(row.metric(metric::SUCCESS_RATIO)?.value)
-}
-
 fn caption(named: &NamedRows) -> String {
-    let rate = |row: &&Row| offered_rates(&row.phases.get(row.plan.measured_phase()?)?.intervals);
+    let rate = |row: &&Row| offered_rates(row.measured_intervals());
     let rates: Vec<_> = named.shown.iter().filter_map(rate).collect();
     format!("Response times at {}", crate::distinct(rates.iter().map(String::as_str)).join(" or "))
 }

@@ -120,13 +120,15 @@ pub(super) fn cpu_column() -> Column {
 fn phases(named: &NamedRows) -> Grid {
     let case = |row, phase: &PhaseResult| {
         let plain = |key: &Key| phase.metrics.iter().find(|metric| metric.key == key);
-        let time = |key: &Key| phase.headline(key).map(|metric| Shown::from(Row::number_of(row, metric)));
+        let success = plain(metric::SUCCESS_RATIO).map(|success| success.value);
+        let time =
+            |key: &Key| Some(Shown::from(Row::number_with_success(row, phase.headline(key)?, success)));
         let cells = vec![
             offered_rates(&phase.intervals).map(Shown::text),
             plain(metric::THROUGHPUT_PER_S).map(|rate| Shown::in_unit(rate.value, "1/s")),
             time(metric::RESPONSE_NS_P50),
             time(metric::RESPONSE_NS_P99),
-            plain(metric::SUCCESS_RATIO).map(|success| Shown::text(quantity::share(success.value))),
+            success.map(|success| Shown::text(quantity::share(success))),
         ];
         Case { row, keys: vec![phase.phase.name().replace('_', "-")], cells }
     };
@@ -149,7 +151,7 @@ fn lacks(named: &NamedRows, key: &Key) -> bool {
 
 /// Says how many samples the missing ones among these percentiles need, and which flags give them.
 pub(super) fn samples_note(first: &Row, named: &NamedRows, percentiles: &[(&Key, f64)]) -> Option<String> {
-    let phase = first.plan.phases.get(first.plan.measured_phase()?)?;
+    let phase = first.plan.measured_phases().next()?;
     let missing = percentiles.iter().filter(|(key, _)| lacks(named, key));
     let needs: Vec<_> =
         missing.map(|(key, quantile)| (key, (FEWEST_BEYOND / (1.0 - quantile)).round())).collect();

@@ -3,7 +3,7 @@
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{CurvePoint, Interval, Metric, Number};
 use consensus_bench_data::row::Row;
-use consensus_bench_run::measure::{meets_target, success_share};
+use consensus_bench_run::measure::meets_target;
 
 use super::grid::{Case, Grid};
 use super::loads::describe_target;
@@ -14,8 +14,7 @@ use crate::quantity::{self, in_unit};
 use crate::throughput::{latency_targets, limit_of_search, sustained_text};
 
 const STEP_HEADS: [&str; 5] = ["committed", "success", "p50", "p99", "target"];
-const STEP_LEGEND: &str =
-    "Success is the share of a step's requests that were answered in time to count for it.";
+const STEP_LEGEND: &str = "Committed counts the answers that arrived during a step. The success and the times are those of the requests that were due in it. A step also misses the target if its queue grows.";
 /// A young cluster counts as faster if short probes held this multiple of the sustained rate.
 const YOUNG_FACTOR: f64 = 1.2;
 
@@ -25,14 +24,12 @@ pub(super) fn ramp(first: &Row, named: &NamedRows) -> Answer {
         |row: &Row| best_step(row, |step| step.was_sent() && meets_target(step, &row.plan.target));
     let columns = [
         Column::number("sustainable", sustainable),
-        Column::number("optimal", |row| {
-            best_step(row, |step| success_share(step) >= row.plan.target.success)
-        }),
+        Column::number("optimal", |row| best_step(row, |step| step.pace() >= row.plan.target.success)),
         Column::number("maximum", Row::reached_rate),
         average_column(),
         offered_rate_column(),
     ];
-    let step_s = steps(first).first().map(|step| format!(" of {}", in_unit(step.duration_s * 1e9, "ns")));
+    let step_s = steps(first).next().map(|step| format!(" of {}", in_unit(step.duration_s * 1e9, "ns")));
     let definitions = format!(
         "Sustainable is the best step{} that met {}; the scenario `throughput` tests whether such a rate lasts. {}",
         step_s.unwrap_or_default(),
@@ -42,7 +39,7 @@ pub(super) fn ramp(first: &Row, named: &NamedRows) -> Answer {
     let remedies = named.shown.iter().filter_map(|row| higher_rate_remedy(named, row));
     let rates =
         Grid::of_rows("Commits per second", named, &columns).with_findings(remedies.chain([definitions]));
-    let cases = named.shown.iter().flat_map(|row| steps(row).iter().map(|step| ramp_case(row, step)));
+    let cases = named.shown.iter().flat_map(|row| steps(row).map(|step| ramp_case(row, step)));
     let steps = Grid::listed("Each step of the ramp", named, &["offered"], &STEP_HEADS, cases);
     Answer {
         about: "a load that rises for as long as requests succeed".into(),
@@ -82,8 +79,8 @@ pub(super) fn search(first: &Row, named: &NamedRows) -> Answer {
     }
     let cases = named.shown.iter().flat_map(|row| search_cases(row));
     let steps = Grid::listed("Each rate that was offered", named, &["offered", "step"], &STEP_HEADS, cases);
-    let caveat = "The ramp and the short probes miss pauses that are rarer or come later. A probe also misses the target if its \
-                  queue grows, and a long one ends once it can't meet the target.";
+    let caveat = "The ramp and the short probes miss pauses that are rarer or come later. A long probe ends once it can't \
+                  meet the target.";
     grids.push(steps.with_findings([format!("{STEP_LEGEND} {caveat}")]));
     Answer { about: "the highest rate that meets the latency target".into(), grids, notes: Vec::new() }
 }
@@ -92,20 +89,20 @@ fn define_other_rates(first: &Row) -> String {
     let average = if measured_ramp(first).is_some() { " The average is that of the whole ramp." } else { "" };
     let success = quantity::share(first.plan.target.success);
     format!(
-        "Optimal is the best step with {success} success, however slow, and the maximum the best of all.{average}"
+        "Optimal is the best step that committed {success} of its load, however slowly, and the maximum the best of all.{average}"
     )
 }
 
 /// Returns the ratio of the last rate to the first of a row's measured phase, or `None` if its load is constant.
 fn measured_ramp(row: &Row) -> Option<f64> {
-    let phase = row.plan.phases.get(row.plan.measured_phase()?)?;
+    let phase = row.plan.measured_ramp()?;
     phase.ramp.map(|_| (phase.last_rate_per_s() / phase.rate_per_s).max(1.0))
 }
 
 /// Returns the steps of a row's ramp, which has none under a constant load.
-fn steps(row: &Row) -> &[Interval] {
-    let phase = row.plan.measured_phase().and_then(|index| row.phases.get(index));
-    phase.filter(|_| measured_ramp(row).is_some()).map_or(&[], |phase| &phase.intervals)
+fn steps(row: &Row) -> impl Iterator<Item = &Interval> {
+    let has_ramp = row.plan.measured_ramp().is_some();
+    row.measured_intervals().filter(move |_| has_ramp)
 }
 
 fn average_column() -> Column {
@@ -115,8 +112,7 @@ fn average_column() -> Column {
 /// Returns the highest commit rate among the steps that meet a condition. If that is the rate that the ramp reached, it
 /// is a bound whenever that one is.
 fn best_step(row: &Row, condition: impl Fn(&Interval) -> bool) -> Option<Number> {
-    let per_s =
-        steps(row).iter().filter(|step| condition(step)).map(Interval::committed_per_s).reduce(f64::max)?;
+    let per_s = steps(row).filter(|step| condition(step)).map(Interval::committed_per_s).reduce(f64::max)?;
     let reached = row.reached_rate().filter(|reached| reached.metric.value == per_s);
     Some(reached.unwrap_or_else(|| Number::of(&Metric::measured(metric::MAXIMUM_PER_S, per_s, None, 1))))
 }
@@ -170,7 +166,7 @@ fn describe_limit(row: &Row) -> Option<String> {
 
 /// Returns the steps of the ramp and the probes of the search, by ascending rate.
 fn search_cases(row: &Row) -> Vec<Case<'_>> {
-    let of_ramp = steps(row).iter().map(|step| (step.offered_per_s, "ramp", ramp_case(row, step)));
+    let of_ramp = steps(row).map(|step| (step.offered_per_s, "ramp", ramp_case(row, step)));
     let curve = row.throughput.iter().flat_map(|found| &found.curve);
     let of_search = curve.map(|point| {
         (point.offered_per_s, if point.confirming { "long probe" } else { "probe" }, probe_case(row, point))
@@ -185,7 +181,7 @@ fn ramp_case<'a>(row: &'a Row, step: &Interval) -> Case<'a> {
     let point = CurvePoint {
         offered_per_s: step.offered_per_s,
         achieved_per_s: step.committed_per_s(),
-        success: success_share(step),
+        success: step.success(),
         p50_ns: step.p50_ns,
         p99_ns: step.p99_ns,
         held: meets_target(step, &row.plan.target),
@@ -197,7 +193,10 @@ fn ramp_case<'a>(row: &'a Row, step: &Interval) -> Case<'a> {
 
 fn probe_case<'a>(row: &'a Row, point: &CurvePoint) -> Case<'a> {
     let time = |key: &Key, ns: u64| {
-        Some(Shown::from(row.number_of(&Metric::measured(key, ns as f64, None, 1)))).filter(|_| ns > 0)
+        Some(Shown::from(
+            row.number_with_success(&Metric::measured(key, ns as f64, None, 1), Some(point.success)),
+        ))
+        .filter(|_| ns > 0)
     };
     let verdict = match point {
         CurvePoint { generator_kept_up: false, .. } => "not sent",
@@ -206,7 +205,7 @@ fn probe_case<'a>(row: &'a Row, point: &CurvePoint) -> Case<'a> {
     };
     let cells = vec![
         Some(Shown::in_unit(point.achieved_per_s, "1/s")),
-        Some(Shown::text(quantity::share(point.success))),
+        Some(Shown::text(quantity::share(point.success))).filter(|_| !point.success.is_nan()),
         time(metric::RESPONSE_NS_P50, point.p50_ns),
         time(metric::RESPONSE_NS_P99, point.p99_ns),
         Some(Shown::text(verdict)),

@@ -156,7 +156,7 @@ fn latency_column(topology: &str) -> Column {
     let place = topology.to_string();
     Column::text(topology, move |row| {
         let (key, cell) = latency_cell(row, &place)?;
-        Some(format!("{} ({})", quantity::in_unit(cell.metric(key)?.value, "ns"), cell.replicas))
+        Some(format!("{} ({})", cell.number(key)?.short_text(), cell.replicas))
     })
 }
 

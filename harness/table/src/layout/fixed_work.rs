@@ -30,10 +30,13 @@ pub(super) fn layout(first: &Row, work: Lifespan, shown: &[&Row]) -> Layout {
     let response = Column::new("mean\nresponse", move |row| {
         Shown::closed_loop_response(clients, row.metric(metric::THROUGHPUT_PER_S)?.value)
     });
+    let has_failures =
+        |row: &&Row| row.metric(metric::SUCCESS_RATIO).is_some_and(|success| success.value < 1.0);
+    let success = shown.iter().any(has_failures).then(|| Column::metric(metric::SUCCESS_RATIO));
     let details = [metric::FIXED_COMMANDS, metric::LOG_BYTES_PER_COMMIT].map(Column::metric);
     Layout {
         about: format!("{planned} commands divided by their time, with {clients} in flight"),
-        short: rates().into_iter().chain([response]).collect(),
+        short: rates().into_iter().chain([response]).chain(success).collect(),
         notes: shown.iter().filter_map(cut_short).collect(),
         headline: Headline::for_metric(metric::THROUGHPUT_PER_S),
         conditions: format!("{}, {clients} in flight", describe_closed_loop(first)),

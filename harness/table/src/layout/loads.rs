@@ -103,8 +103,7 @@ fn has_number(rows: &[&Row], key: &Key) -> bool {
 
 /// Returns whether a row's load rises during its measured phase.
 pub fn is_rising(row: &Row) -> bool {
-    let phase = row.plan.measured_phase().and_then(|index| row.plan.phases.get(index));
-    row.plan.work == Work::Load && phase.is_some_and(|phase| phase.ramp.is_some())
+    row.plan.work == Work::Load && row.plan.measured_ramp().is_some()
 }
 
 /// Returns the layout with the full table of a measured phase.
@@ -143,16 +142,17 @@ fn last_p99(row: &Row) -> Option<String> {
     Some(quantity::in_unit(*times.get(times.len() / 2)? as f64, "ns"))
 }
 
-/// Returns the column with the offered rates of the measured phase, which may differ between protocols.
+/// Returns the column with the offered rates of the measured phases, which may differ between protocols.
 pub(crate) fn offered_rate_column() -> Column {
-    Column::text("offered", |row| offered_rates(&row.phases.get(row.plan.measured_phase()?)?.intervals))
+    Column::text("offered", |row| offered_rates(row.measured_intervals()))
 }
 
-/// Formats the rate that these intervals offered, as a range if it rose.
-pub(crate) fn offered_rates(intervals: &[Interval]) -> Option<String> {
-    let first = intervals.first()?.offered_per_s;
-    let highest = intervals.iter().map(|interval| interval.offered_per_s).fold(first, f64::max);
-    let from = if highest > first { format!("{} to ", quantity::count(first)) } else { String::new() };
+/// Formats the rate that these intervals offered, as a range if it changed.
+pub fn offered_rates<'a>(intervals: impl IntoIterator<Item = &'a Interval>) -> Option<String> {
+    let rates: Vec<f64> = intervals.into_iter().map(|interval| interval.offered_per_s).collect();
+    let lowest = rates.iter().copied().reduce(f64::min)?;
+    let highest = rates.into_iter().fold(lowest, f64::max);
+    let from = if highest > lowest { format!("{} to ", quantity::count(lowest)) } else { String::new() };
     Some(from + &quantity::in_unit(highest, "1/s"))
 }
 

@@ -1,6 +1,8 @@
 //! Checks the benchmark against known answers. The reference protocol runs the summary's scenarios with known
 //! properties planted in it, and each measured number is divided by the true value.
 
+mod requests;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -211,6 +213,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         with_io,
     ];
     all.extend(growth_experiments());
+    all.extend(requests::experiments());
     Ok(all)
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{PhaseRecord, Recorder, SpanTotals};
+use consensus_bench_load::load::{PhaseRecord, SpanTotals};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::block::{
     BlockShape, OpenLoad, ROUND_LIMIT, check_tracker, measure_closed, require_safe,
@@ -209,7 +209,6 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
     require_in_this_process(&stage)?;
     let runtime = stage.runtime().clone();
     let open = OpenLoad::of(job)?;
-    let timeout = job.plan.timeout();
     let counted = stage.observe()?.total();
     let load = stage.start_load(move |cluster| {
         let clients = open.start(cluster)?;
@@ -220,24 +219,24 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
             rate_per_s,
             ramp: None,
         };
-        clients.run(0, &phase(PhaseKind::WarmUp, WARM_UP));
+        clients.send_unmeasured(0, &phase(PhaseKind::WarmUp, WARM_UP));
         let snapshot = RuntimeSnapshot::take(&runtime);
         let watcher = match start() {
             Ok(watcher) => watcher,
             Err(error) => return Ok((Err(error), clients.tracker)),
         };
+        let counted = clients.tracker.total();
         let condition = StopCondition::from_now(time);
-        let mut measured = clients.run(1, &phase(PhaseKind::Steady, time));
+        let mut measured = clients.send(1, &phase(PhaseKind::Steady, time));
         while !condition.is_met() {
-            let more = clients.run(1 + measured.intervals.len() as u64, &phase(PhaseKind::Steady, time));
-            append_phase(&mut measured, more);
+            let more = clients.send(1 + measured.intervals.len() as u64, &phase(PhaseKind::Steady, time));
+            measured = measured.followed_by(more);
         }
-        let commits = measured.intervals.iter().map(|block| block.recorder.succeeded).sum();
+        let commits = (clients.tracker.total() - counted).arrived;
         let runtime = snapshot.usage_since(&runtime, Some(commits));
         let seen = stop(watcher);
-        let tracker = clients.finish();
-        measured.tail = Some(tracker.turn(Recorder::new(timeout)));
-        Ok((seen.map(|seen| (measured, runtime, seen)), tracker))
+        let measured = clients.tracker.settle(&clients.pacer, measured);
+        Ok((seen.map(|seen| (measured, runtime, seen)), clients.tracker))
     })?;
     let limits = job.limits.start + job.limits.grace + job.plan.timeout() * 2;
     let (seen, tracker) = load
@@ -293,19 +292,10 @@ impl StopCondition {
     }
 }
 
-/// Appends the record of another phase with the same rate.
-fn append_phase(record: &mut PhaseRecord, more: PhaseRecord) {
-    record.intervals.extend(more.intervals);
-    // Adding cannot fail, because both histograms have the same bounds.
-    record.lateness.add(&more.lateness).ok();
-    let delays = record.run_delay_ratio.zip(more.run_delay_ratio);
-    record.run_delay_ratio = delays.map(|(before, after)| before.max(after));
-}
-
 /// Returns the CPU time in nanoseconds and the commits of each interval.
 fn cpu_and_commits(phase: &PhaseRecord) -> Vec<(Option<u64>, u64)> {
     let part = |interval: &consensus_bench_load::load::IntervalRecord| {
-        (interval.cpu.map(|cpu| cpu.process_ns), interval.recorder.succeeded)
+        (interval.cpu.map(|cpu| cpu.process_ns), interval.counts().arrived)
     };
     phase.intervals.iter().map(part).collect()
 }
@@ -313,8 +303,8 @@ fn cpu_and_commits(phase: &PhaseRecord) -> Vec<(Option<u64>, u64)> {
 fn record_from_phase(job: &Job, phase: &PhaseRecord, runtime: Option<RuntimeUse>) -> LoadRecord {
     let blocks = cpu_and_commits(phase);
     let mut spans = SpanTotals::default();
-    for recorder in phase.intervals.iter().map(|block| &block.recorder).chain(&phase.tail) {
-        spans.include(recorder.service.len(), recorder.service_total_ns, &recorder.parts);
+    for recorder in phase.windows() {
+        spans.include(recorder.requests.counts.answered, recorder.service_total_ns, &recorder.parts);
     }
     let floors = (job.protocol.descriptor().floors)(job.plan.replicas);
     let disturbed = disturbances(&phase_metrics(phase, floors, job.plan.seed));

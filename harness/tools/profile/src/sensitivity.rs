@@ -68,9 +68,8 @@ impl Sensitivity {
                 closed.burn(if more { iterations } else { 0 });
                 let shape = BlockShape { with_latencies: true, ..BlockShape::round(clients, commands) };
                 let block = measure_closed(&closed, shape)?;
-                let p99 = block.latencies_ns.get(block.latencies_ns.len() * 99 / 100);
-                let known = block.cpu_ns_per_commit().zip(p99);
-                Ok(known.map(|(cpu, &p99)| [cpu, block.throughput_per_s().recip(), p99 as f64]))
+                let cpu = block.cpu_ns_per_commit();
+                Ok(cpu.map(|cpu| [cpu, block.throughput_per_s().recip(), block.summary().p99_ns]))
             };
             // Alternate the order, so that drift affects both kinds of round equally.
             let first = round(job % 2 == 0)?;

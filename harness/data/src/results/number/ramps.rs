@@ -19,6 +19,16 @@ impl Interval {
         self.reached >= MIN_SENT_SHARE
     }
 
+    /// Returns the share of the interval's requests that were answered.
+    pub fn success(&self) -> f64 {
+        self.answered.map_or(self.pace(), |answered| answered as f64 / self.sent as f64)
+    }
+
+    /// Returns the answers that arrived in the interval as a share of its requests. A growing queue lowers it.
+    pub fn pace(&self) -> f64 {
+        self.succeeded as f64 / self.sent.max(self.succeeded).max(1) as f64
+    }
+
     /// Returns the commits per second. The backlog after a stall is served in a burst, so the rate is capped at the offered
     /// rate.
     #[doc(hidden)]
@@ -28,10 +38,21 @@ impl Interval {
 }
 
 impl Row {
-    /// Returns the highest commit rate in any interval of the measured phase.
+    /// Returns the phases that the row's numbers cover.
+    pub fn measured_phases(&self) -> impl Iterator<Item = &PhaseResult> + Clone {
+        let kind = self.plan.measured_kind();
+        self.phases.iter().filter(move |phase| Some(phase.phase) == kind)
+    }
+
+    /// Returns the intervals of the measured phases.
+    pub fn measured_intervals(&self) -> impl Iterator<Item = &Interval> + Clone {
+        self.measured_phases().flat_map(|phase| &phase.intervals)
+    }
+
+    /// Returns the highest commit rate in any interval of the measured phases.
     pub fn reached_rate(&self) -> Option<Number> {
-        let intervals = &self.phases.get(self.plan.measured_phase()?)?.intervals;
-        let rates = intervals.iter().map(Interval::committed_per_s);
+        let intervals = self.measured_intervals();
+        let rates = intervals.clone().map(Interval::committed_per_s);
         let most =
             Number::of(&Metric::measured(metric::MAXIMUM_PER_S, rates.max_by(f64::total_cmp)?, None, 1));
         // A step that fell behind a lower rate was only held up, because the cluster committed more afterwards.
@@ -39,16 +60,15 @@ impl Row {
             one.offered_per_s >= most.metric.value
                 && (one.succeeded as f64) < self.plan.target.success * one.sent as f64
         };
-        Some(match intervals.iter().any(fell_behind) {
+        Some(match intervals.clone().any(fell_behind) {
             true => most,
             false => into_lower_bound(most, limit_reason(intervals)),
         })
     }
 
-    /// Returns whether the measured phase is a ramp whose whole load was sent and committed, so that it found no limit.
+    /// Returns whether a measured phase is a ramp whose whole load was sent and committed, so that it found no limit.
     pub fn ramp_ended_early(&self) -> bool {
-        let phase = self.plan.measured_phase().and_then(|index| self.plan.phases.get(index));
-        phase.is_some_and(|phase| phase.ramp.is_some())
+        self.plan.measured_ramp().is_some()
             && self.reached_rate().is_some_and(|reached| reached.reason == Some(RAMP_ENDED))
     }
 
@@ -103,6 +123,6 @@ fn into_lower_bound(number: Number, reason: &'static str) -> Number {
     number.into_bound(NumberKind::AtLeast, value, reason)
 }
 
-fn limit_reason(intervals: &[Interval]) -> &'static str {
-    if intervals.iter().all(Interval::was_sent) { RAMP_ENDED } else { GENERATOR_TOO_SLOW }
+fn limit_reason<'a>(intervals: impl IntoIterator<Item = &'a Interval>) -> &'static str {
+    if intervals.into_iter().all(Interval::was_sent) { RAMP_ENDED } else { GENERATOR_TOO_SLOW }
 }

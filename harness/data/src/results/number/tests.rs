@@ -210,7 +210,7 @@ fn ramp_that_ends_before_saturation_gives_bounds() {
     use crate::scenario::PhaseKind;
     let mut row = row();
     row.metrics.clear();
-    let steady = row.plan.measured_phase().unwrap();
+    let steady = row.phases.iter().position(|phase| phase.phase == PhaseKind::Steady).unwrap();
     let usual = row.phases[0].clone();
     let phase = |phase, rates: &[(u64, u64)]| {
         let interval = |&(sent, succeeded): &(u64, u64)| Interval {

@@ -132,11 +132,33 @@ impl Plan {
         }
     }
 
-    /// Returns the index of the phase that the plan's table shows: the first steady phase, or else the first stress
-    /// phase.
-    pub fn measured_phase(&self) -> Option<usize> {
-        let position = |kind| self.phases.iter().position(|phase| phase.kind == kind);
-        position(PhaseKind::Steady).or_else(|| position(PhaseKind::Stress))
+    /// Returns the kind of the phases that a row's numbers cover: steady if there is such a phase, or else stress.
+    pub fn measured_kind(&self) -> Option<PhaseKind> {
+        let mut kinds = [PhaseKind::Steady, PhaseKind::Stress].into_iter();
+        kinds.find(|&kind| self.phases.iter().any(|phase| phase.kind == kind))
+    }
+
+    /// Returns the phases that a row's numbers cover.
+    pub fn measured_phases(&self) -> impl Iterator<Item = &Phase> + Clone {
+        let kind = self.measured_kind();
+        self.phases.iter().filter(move |phase| Some(phase.kind) == kind)
+    }
+
+    /// Returns the first measured phase that has a ramp.
+    pub fn measured_ramp(&self) -> Option<&Phase> {
+        self.measured_phases().find(|phase| phase.ramp.is_some())
+    }
+
+    /// Returns the highest rate at which a measured phase begins.
+    pub fn measured_rate_per_s(&self) -> Option<f64> {
+        self.measured_phases().map(|phase| phase.rate_per_s).reduce(f64::max)
+    }
+
+    /// Returns the rate of the measured phases, or `None` if it changes within them or between them.
+    pub fn constant_rate_per_s(&self) -> Option<f64> {
+        let rate_per_s = self.measured_rate_per_s()?;
+        let is_constant = |phase: &Phase| phase.ramp.is_none() && phase.rate_per_s == rate_per_s;
+        self.measured_phases().all(is_constant).then_some(rate_per_s)
     }
 
     /// Returns a plan named `name` with the same cluster and no load.

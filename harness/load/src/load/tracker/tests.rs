@@ -1,7 +1,8 @@
 //! Tests how the tracker counts answers, failures and timeouts.
 
+use protocol_core::Slot;
+
 use super::*;
-use protocol_core::{Phases, Slot};
 
 const COMMITTED: Result<Committed, SubmitError> = Ok(Committed {
     slot: Slot(1),
@@ -9,9 +10,16 @@ const COMMITTED: Result<Committed, SubmitError> = Ok(Committed {
     phases: Phases { submission_ns: 0, replication_ns: 0, quorum_wait_ns: 0, application_ns: 0, fsync_ns: 0 },
 });
 
+/// Returns a tracker whose clock began a minute ago, and its current window.
+fn tracker(timeout: Duration, max_in_flight: usize) -> (RequestTracker, WindowId) {
+    let tracker = RequestTracker::new(Instant::now() - Duration::from_secs(60), timeout, max_in_flight);
+    let window = tracker.begin_window(tracker.new_recorder());
+    (tracker, window)
+}
+
 #[test]
 fn latency_counts_from_the_intended_time_and_failures_count_too() {
-    let tracker = RequestTracker::new(Instant::now() - Duration::from_secs(1), Duration::from_secs(10), 2);
+    let (tracker, window) = tracker(Duration::from_secs(10), 2);
     let now = tracker.now_ns();
     let first = tracker.send(now - 5_000_000, now);
     let second = tracker.send(now, now);
@@ -19,26 +27,24 @@ fn latency_counts_from_the_intended_time_and_failures_count_too() {
     tracker.answer(first.unwrap(), COMMITTED);
     tracker.answer(second.unwrap(), Err(SubmitError::Unavailable));
     tracker.answer(second.unwrap(), COMMITTED);
-    let recorder = tracker.turn(Recorder::new(Duration::from_secs(10)));
-    assert!(recorder.response.min() < recorder.response.max());
-    assert!(recorder.service.max() < recorder.response.max());
-    assert_eq!((recorder.sent, recorder.succeeded, recorder.refused, recorder.shed), (2, 1, 1, 1));
-    assert_eq!((recorder.response.len(), recorder.late), (3, 1));
+    let Recorder { requests, service, .. } = tracker.take_if_ended(window).unwrap();
+    assert!(service.min() + 4_000_000 < requests.response.min());
+    assert_eq!(requests.counts, Counts { due: 3, answered: 1, failed: 2, timed_out: 0, arrived: 1 });
+    assert_eq!((requests.response.len(), service.len(), tracker.late()), (3, 3, 1));
     assert_eq!(tracker.acknowledged().len(), 2, "an answer that comes late is still a promise");
     assert_eq!((tracker.open(), tracker.submitted()), (0, 2));
 }
 
 #[test]
 fn requests_without_an_answer_time_out_once() {
-    let tracker = RequestTracker::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10);
+    let (tracker, _) = tracker(Duration::from_secs(30), 10);
     let now = tracker.now_ns();
-    let old = tracker.send(now - 4_000_000_000, now - 4_000_000_000).unwrap();
+    let old = tracker.send(now - 40_000_000_000, now - 40_000_000_000).unwrap();
     tracker.send(now, now);
     tracker.give_up_overdue();
     tracker.give_up_overdue();
     tracker.answer(old, COMMITTED);
-    let recorder = tracker.turn(Recorder::new(Duration::from_secs(1)));
-    assert_eq!((recorder.timed_out, recorder.late, tracker.open()), (1, 1, 1));
+    assert_eq!((tracker.total().timed_out, tracker.late(), tracker.open()), (1, 1, 1));
 }
 
 #[test]
@@ -56,40 +62,43 @@ fn traced_tracker_keeps_the_route_of_a_late_acknowledgement() {
 }
 
 #[test]
-fn unsupported_requests_do_not_count_as_fast_responses() {
-    let tracker = RequestTracker::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10);
-    let now = tracker.now_ns();
-    for (error, is_slow) in [(SubmitError::Unavailable, false), (SubmitError::Unsupported("limit"), true)] {
+fn refused_requests_do_not_count_as_fast_responses() {
+    for error in [SubmitError::Unavailable, SubmitError::Unsupported("limit")] {
+        let (tracker, window) = tracker(Duration::from_secs(1), 10);
+        let now = tracker.now_ns();
         tracker.answer(tracker.send(now, now).unwrap(), Err(error));
-        let recorder = tracker.turn(Recorder::new(Duration::from_secs(1)));
-        assert_eq!((recorder.refused, recorder.response.max() >= 990_000_000), (1, is_slow), "{error}");
+        let Recorder { requests, service, .. } = tracker.take_if_ended(window).unwrap();
+        assert_eq!(requests.counts.failed, 1, "{error}");
+        assert!(requests.response.min() >= 990_000_000 && service.min() >= 990_000_000, "{error}");
     }
 }
 
 #[test]
 fn answer_after_an_unnoticed_timeout_counts_as_timed_out() {
-    let tracker = RequestTracker::new(Instant::now() - Duration::from_secs(5), Duration::from_millis(90), 10);
+    let (tracker, window) = tracker(Duration::from_millis(90), 10);
     let now = tracker.now_ns();
     let late = tracker.send(now - 100_000_000, now - 100_000_000).unwrap();
     tracker.answer(late, COMMITTED);
-    let recorder = tracker.turn(Recorder::new(Duration::from_millis(90)));
-    assert_eq!((recorder.succeeded, recorder.timed_out, recorder.late), (0, 1, 1));
-    assert!(recorder.response.max() >= 100_000_000 && tracker.acknowledged().len() == 1);
+    let requests = tracker.take_if_ended(window).unwrap().requests;
+    assert_eq!((requests.counts.answered, requests.counts.timed_out, tracker.late()), (0, 1, 1));
+    assert!(requests.response.max() >= 90_000_000 && tracker.acknowledged().len() == 1);
 }
 
 #[test]
-fn requests_from_the_warm_up_leave_no_time_and_no_failure() {
-    let tracker = RequestTracker::new(Instant::now() - Duration::from_secs(60), Duration::from_secs(30), 10);
+fn requests_of_an_earlier_window_leave_no_time_and_no_failure() {
+    let (tracker, earlier) = tracker(Duration::from_secs(30), 10);
     let now = tracker.now_ns();
     let [_, slow, refused] =
         [40, 20, 20].map(|age_s| now - age_s * 1_000_000_000).map(|sent| tracker.send(sent, sent).unwrap());
-    tracker.end_warm_up();
+    let later = tracker.begin_window(tracker.new_recorder());
     let counted = tracker.send(now, now).unwrap();
     tracker.give_up_overdue();
+    assert!(tracker.take_if_ended(earlier).is_none());
     tracker.answer(slow, COMMITTED);
     tracker.answer(refused, Err(SubmitError::Unavailable));
     tracker.answer(counted, COMMITTED);
-    let recorder = tracker.turn(Recorder::new(Duration::from_secs(30)));
-    assert_eq!((recorder.response.len(), recorder.service.len(), recorder.failed()), (1, 1, 0));
-    assert_eq!((recorder.succeeded, tracker.acknowledged().len(), tracker.open()), (2, 2, 0));
+    let [earlier, later] = [earlier, later].map(|window| tracker.take_if_ended(window).unwrap());
+    assert_eq!(earlier.requests.counts, Counts { due: 3, answered: 1, failed: 1, timed_out: 1, arrived: 0 });
+    assert_eq!(later.requests.counts, Counts { due: 1, answered: 1, failed: 0, timed_out: 0, arrived: 2 });
+    assert_eq!((later.requests.response.len(), later.service.len(), tracker.acknowledged().len()), (1, 1, 2));
 }

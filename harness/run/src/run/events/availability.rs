@@ -8,10 +8,10 @@ use std::ops::Range;
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::summary::ON_TIME_DELAY_MS;
-use consensus_bench_load::load::RequestEnd;
-use consensus_bench_stats::{median, median_interval, nearest_rank};
+use consensus_bench_load::ledger::{RequestEnd, Tally, Times};
+use consensus_bench_stats::{median, median_interval};
 
-use crate::measure::FaultMarks;
+use crate::measure::{FaultMarks, before_fault};
 
 /// The shares of the requests that were due during the faults of one cycle.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -24,19 +24,12 @@ pub(super) struct Served {
 
 /// Returns the shares for the periods `during` which an event was in force, or `None` if no request was due in them.
 pub(super) fn served(trace: &[RequestEnd], marks: &FaultMarks, during: &[Range<u64>]) -> Option<Served> {
-    let response_ns = |one: &RequestEnd| one.ended_ns.saturating_sub(one.intended_ns);
-    let is_calm =
-        |one: &&RequestEnd| one.acknowledged && (marks.calm_ns..marks.fault_ns).contains(&one.ended_ns);
-    let mut calm_ns: Vec<_> = trace.iter().filter(is_calm).map(response_ns).collect();
-    calm_ns.sort_unstable();
-    let limit_ns = nearest_rank(&calm_ns, 0.5).unwrap_or(0) + ON_TIME_DELAY_MS * 1_000_000;
-    let due = || trace.iter().filter(|one| during.iter().any(|time| time.contains(&one.intended_ns)));
-    let requests = Some(due().count()).filter(|&count| count > 0)? as f64;
-    let acknowledged = || due().filter(|one| one.acknowledged);
-    Some(Served {
-        available: acknowledged().count() as f64 / requests,
-        on_time: acknowledged().filter(|one| response_ns(one) <= limit_ns).count() as f64 / requests,
-    })
+    // Without a request before the fault, the median is NaN, which converts to 0.
+    let limit_ns = before_fault(trace, marks).response.quantile(0.5) as u64 + ON_TIME_DELAY_MS * 1_000_000;
+    let due = || trace.iter().filter(|one| during.iter().any(|time| time.contains(&one.due_ns)));
+    let counts = Some(Tally::of(due()).counts).filter(|counts| counts.due > 0)?;
+    let on_time = due().filter(|one| one.is_answered() && one.response_ns <= limit_ns).count();
+    Some(Served { available: counts.success(), on_time: on_time as f64 / counts.due as f64 })
 }
 
 /// Returns the medians over real-time cycles, each with its 95 % interval or its range.
@@ -75,6 +68,8 @@ fn median_and_range(values: &mut [f64]) -> Option<(f64, (f64, f64))> {
 
 #[cfg(test)]
 mod tests {
+    use protocol_core::SubmitError;
+
     use super::*;
 
     const MS: u64 = 1_000_000;
@@ -96,10 +91,11 @@ mod tests {
 
     /// Returns both shares for a request in every millisecond. `answer` maps its due time to that of its answer.
     fn shares_during(times: &[Range<u64>], answer: impl Fn(u64) -> Option<u64>) -> Option<(f64, f64)> {
-        let end = |due_ms| RequestEnd {
-            intended_ns: due_ms * MS,
-            ended_ns: answer(due_ms).unwrap_or(due_ms + 1) * MS,
-            acknowledged: answer(due_ms).is_some(),
+        let end = |due_ms| match answer(due_ms) {
+            Some(answered_ms) => RequestEnd::answered(due_ms * MS, answered_ms * MS),
+            None => {
+                RequestEnd::new(due_ms * MS, due_ms * MS, (due_ms + 1) * MS, Err(SubmitError::Lost), None)
+            }
         };
         let found = served(&(0..6_000).map(end).collect::<Vec<_>>(), &marks(), times)?;
         Some((found.available, found.on_time))

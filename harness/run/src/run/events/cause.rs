@@ -6,7 +6,7 @@ use std::ops::Range;
 use consensus_bench_data::plan::EventKind;
 use consensus_bench_data::row::{CycleRecord, Demand, Strike};
 use consensus_bench_data::scenario::DiskTrouble;
-use consensus_bench_load::load::RequestEnd;
+use consensus_bench_load::ledger::RequestEnd;
 
 /// The share of a fault that an outage must cover for the cluster to count as stopped throughout. It is below 1 because
 /// requests in flight are still answered.
@@ -24,7 +24,7 @@ pub(super) fn unrecovered_ns(
 ) -> Option<u64> {
     let outage = outage.start.saturating_sub(zero_ns)..outage.end.saturating_sub(zero_ns);
     let due_in = |time: Range<u64>| {
-        trace.iter().filter(move |one| (zero_ns + time.start..zero_ns + time.end).contains(&one.intended_ns))
+        trace.iter().filter(move |one| (zero_ns + time.start..zero_ns + time.end).contains(&one.due_ns))
     };
     let stood_still = |fault: &Range<u64>| {
         let covered = || {
@@ -32,7 +32,7 @@ pub(super) fn unrecovered_ns(
                 >= MIN_COVERED_SHARE * (fault.end - fault.start) as f64
         };
         let served =
-            || due_in(fault.clone()).any(|one| one.acknowledged && one.ended_ns < zero_ns + fault.end);
+            || due_in(fault.clone()).any(|one| one.is_answered() && one.ended_ns < zero_ns + fault.end);
         outage.start < fault.end && fault.end <= outage.end && (covered() || !served())
     };
     let beyond_tolerance =
@@ -98,7 +98,7 @@ mod tests {
     fn bound_ms(record: &CycleRecord, outage: Range<u64>) -> Option<u64> {
         let request = |ms| {
             let ended = if outage.contains(&ms) { outage.end } else { ms };
-            RequestEnd { intended_ns: ms * MS, ended_ns: ended * MS, acknowledged: true }
+            RequestEnd::answered(ms * MS, ended * MS)
         };
         unrecovered_ns(
             &(0..3_000).map(request).collect::<Vec<_>>(),

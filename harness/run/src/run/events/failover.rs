@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 
 use consensus_bench_data::results::FaultCycle;
-use consensus_bench_load::load::RequestEnd;
+use consensus_bench_load::ledger::RequestEnd;
 use protocol_core::Observation;
 use serde_json::{Value, json};
 
@@ -142,16 +142,16 @@ impl Failover<'_> {
 
     fn requests(&self) -> Vec<Value> {
         let span = self.starts_ns()..self.ends_ns();
-        let shown = self.requests.iter().filter(|one| span.contains(&one.intended_ns)).take(MAX_REQUESTS);
+        let shown = self.requests.iter().filter(|one| span.contains(&one.due_ns)).take(MAX_REQUESTS);
         let ends = |(id, one): (usize, &RequestEnd)| {
-            let name = if one.acknowledged { "request" } else { "failed" };
+            let name = if one.is_answered() { "request" } else { "failed" };
             let end = |phase: &str, at| {
                 json!({
                     "ph": phase, "cat": "request", "name": name, "id2": { "local": id.to_string() },
                     "pid": PROCESS_ID, "tid": FAULT_TRACK, "ts": self.to_trace_us(at),
                 })
             };
-            [end("b", one.intended_ns), end("e", one.ended_ns.min(self.ends_ns()))]
+            [end("b", one.due_ns), end("e", one.ended_ns.min(self.ends_ns()))]
         };
         shown.enumerate().flat_map(ends).collect()
     }
@@ -197,7 +197,7 @@ mod tests {
             .map(|number| number * 10 * MS)
             .map(|due| {
                 let served = if (1_000 * MS..1_400 * MS).contains(&due) { 1_400 * MS } else { due };
-                RequestEnd { intended_ns: due, ended_ns: served + MS, acknowledged: true }
+                RequestEnd::answered(due, served + MS)
             })
             .collect();
         let states = StateHistory::default();

@@ -6,7 +6,8 @@ use consensus_bench_data::metric::{self, Kind};
 use consensus_bench_data::plan::{Clock, EventKind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::scenario::FaultKind;
-use consensus_bench_load::load::{RequestEnd, Trace};
+use consensus_bench_load::ledger::{RequestEnd, Tally};
+use consensus_bench_load::load::Trace;
 use protocol_core::{Counters, Traffic};
 
 use super::availability::{Served, availability_metrics, served, virtual_availability_metrics};
@@ -16,7 +17,7 @@ use super::error::EventError;
 use super::tolerance::Tolerance;
 use crate::measure::{
     FaultMarks, disk_metrics, fault_cycle_with_periods, fault_metrics, longest_gap_before, longest_outage,
-    procedure_metrics, read_metrics, response_ns_p99, restart_metric, succession_metrics, transfer_floor,
+    p99_ns, procedure_metrics, read_metrics, restart_metric, succession_metrics, transfer_floor,
     virtual_disk_metrics, virtual_fault_metrics,
 };
 
@@ -73,8 +74,7 @@ impl EvaluatedCycles {
     ) -> EvaluatedCycles {
         let result_of = |ends: &[RequestEnd], seen: &ObservedCycle| {
             let found = fault_cycle_with_periods(ends, &seen.marks, &seen.periods);
-            let p99_before_ns = p99_undisturbed(ends, &seen.marks).unwrap_or(found.p99_before_ns);
-            FaultCycle { seed, caught_up_ns: seen.caught_up_ns, p99_before_ns, ..found }
+            FaultCycle { seed, caught_up_ns: seen.caught_up_ns, ..found }
         };
         let has_reads_apart = tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty();
         let (ends, reads) =
@@ -219,12 +219,12 @@ fn is_overloaded(ends: &[RequestEnd], marks: &FaultMarks) -> bool {
 /// is excused, because a short period may end in a stall of the machine, or between two commits on slow links.
 fn serves_too_few(ends: &[RequestEnd], period: &Range<u64>) -> bool {
     let ended: Vec<&RequestEnd> = ends.iter().filter(|one| period.contains(&one.ended_ns)).collect();
-    let answers = ended.iter().filter(|one| one.acknowledged).map(|one| one.ended_ns);
+    let answers = ended.iter().filter(|one| one.is_answered()).map(|one| one.ended_ns);
     let times: Vec<u64> = [period.start].into_iter().chain(answers).chain([period.end]).collect();
     let served = (times.len() - 2) as f64;
     let gap_ns = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or(0);
     let excused = gap_ns as f64 / period.end.saturating_sub(period.start).max(1) as f64;
-    let due = ends.iter().filter(|one| period.contains(&one.intended_ns)).count() as f64;
+    let due = ends.iter().filter(|one| period.contains(&one.due_ns)).count() as f64;
     let many_failed = ended.len() >= PARTS && served < MIN_SERVED_SHARE * ended.len() as f64;
     many_failed || due >= MIN_DUE_REQUESTS && served < (MIN_SERVED_SHARE - excused) * due
 }
@@ -237,20 +237,12 @@ fn has_growing_queue(ends: &[RequestEnd], period: &Range<u64>) -> bool {
         return false;
     }
     let shortest_ns =
-        |part: &[&RequestEnd]| part.iter().map(|one| one.ended_ns.saturating_sub(one.intended_ns)).min();
+        |part: &[&RequestEnd]| part.iter().map(|one| one.ended_ns.saturating_sub(one.due_ns)).min();
     let waits_ns: Vec<u64> = ended.chunks(ended.len() / PARTS).take(PARTS).filter_map(shortest_ns).collect();
     let least_rise_ns = MIN_EXCESS_LOAD * (period.end - period.start) as f64 / PARTS as f64;
     waits_ns.windows(2).all(|pair| pair[1] as f64 > pair[0] as f64 + least_rise_ns)
 }
 
-/// Returns the 99th percentile of the requests that began and ended before the first event. Requests still in flight
-/// are excluded, because the event affects them and on slow links they exceed 1 % of the requests.
-fn p99_undisturbed(ends: &[RequestEnd], marks: &FaultMarks) -> Option<u64> {
-    response_ns_p99(
-        ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns),
-    )
-}
-
 fn p99_after(ends: &[RequestEnd], marks: &FaultMarks) -> Option<u64> {
-    response_ns_p99(ends.iter().filter(|one| (marks.ended_ns..marks.watched_ns).contains(&one.intended_ns)))
+    p99_ns(&Tally::of(ends.iter().filter(|one| (marks.ended_ns..marks.watched_ns).contains(&one.due_ns))))
 }

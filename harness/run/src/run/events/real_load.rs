@@ -101,12 +101,12 @@ impl FaultLoad {
             // A whole number of requests keeps the rate exact.
             let duration_s = ((left_s * rate_per_s).ceil() / rate_per_s).min(SLICE_S);
             let phase = Phase { kind: PhaseKind::Steady, duration_s, requests: None, rate_per_s, ramp: None };
-            clients.run(slice, &phase);
+            clients.send_unmeasured(slice, &phase);
         }
         drop(self.started);
         let tracker = clients.finish();
         let claims = Claims { submitted: tracker.submitted(), acknowledged: tracker.acknowledged() };
-        let trace = tracker.take_trace_apart();
+        let trace = tracker.take_trace();
         let sent = tracker.take_sent();
         Ok(FaultLoadRecord { claims, trace, sent, registers: tracker.take_registers() })
     }

@@ -11,7 +11,8 @@ use consensus_bench_data::plan::{Episode, Plan};
 use consensus_bench_data::results::{FsyncCalibration, Safety, allows_loss, is_only_loss};
 use consensus_bench_data::scenario::DiskTrouble;
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{RequestEnd, RequestTracker};
+use consensus_bench_load::ledger::RequestEnd;
+use consensus_bench_load::load::RequestTracker;
 use consensus_bench_load::progress::Progress;
 use protocol_core::{
     Action, ActionError, AppliedLog, Change, ChangeError, DiskSeen, Fault, FaultError, Observation, Order,

@@ -3,8 +3,9 @@
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Safety;
-use consensus_bench_load::load::{RequestEnd, SentRequest, Trace};
-use protocol_core::{Protocol, SimulationSpec, Time};
+use consensus_bench_load::ledger::RequestEnd;
+use consensus_bench_load::load::{SentRequest, Trace};
+use protocol_core::{Protocol, SimulationSpec, SubmitError, Time};
 use rand::Rng;
 
 use super::super::RunError;
@@ -108,11 +109,14 @@ impl VirtualLoad {
         let ended = |sent: &SentRequest| {
             let limit = sent.sent_ns.saturating_add(self.timeout_ns);
             let in_time = sent.acknowledged_ns.filter(|&at| at <= limit);
-            RequestEnd {
-                intended_ns: sent.sent_ns,
-                ended_ns: in_time.unwrap_or(limit),
-                acknowledged: in_time.is_some(),
-            }
+            let answer = in_time.map(drop).ok_or(SubmitError::TimedOut);
+            RequestEnd::new(
+                sent.sent_ns,
+                sent.sent_ns,
+                in_time.unwrap_or(limit),
+                answer,
+                Some(self.timeout_ns),
+            )
         };
         let [writes, reads] = [false, true].map(|is_read| {
             let mut ends: Vec<RequestEnd> =

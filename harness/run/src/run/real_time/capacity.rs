@@ -13,7 +13,6 @@ use super::super::RunError;
 use super::open::OpenLoad;
 use super::stage::{Stage, io};
 use crate::job::Job;
-use crate::measure::Steadiness;
 
 const START_PER_S: f64 = 1_000.0;
 const PROBE_S: f64 = 0.08;
@@ -43,7 +42,9 @@ pub(crate) fn estimate(job: &Job, enough_per_s: f64, folder: &Path) -> Result<f6
         Ok(find_max_throughput(enough_per_s, |rate_per_s| {
             let probe =
                 Phase { kind: PhaseKind::Stress, duration_s: PROBE_S, requests: None, rate_per_s, ramp };
-            Steadiness::of(&clients.run(0, &probe)).achieved_per_s
+            let before = clients.tracker.total();
+            let duration_ns = clients.send_unmeasured(0, &probe);
+            (clients.tracker.total() - before).rate_per_s(duration_ns)
         }))
     })?;
     load.wait(job.limits.start + job.limits.grace)

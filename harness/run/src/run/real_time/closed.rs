@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Safety;
+use consensus_bench_load::ledger::{Counts, Tally};
 use consensus_bench_load::load::{ClosedLoop, ClosedLoopError, SpanTotals};
 
 use super::super::RunError;
@@ -46,16 +47,21 @@ impl ClosedStage {
         self.watch(round, limit)
     }
 
-    /// Runs a round and also returns the latency of each command.
+    /// Runs a round and also returns the tally of its requests.
     pub fn timed_round(
         &self,
         clients: usize,
         commands: u64,
         limit: Duration,
-    ) -> Result<(Duration, Vec<Duration>), RunError> {
+    ) -> Result<(Duration, Tally), RunError> {
         let closed_loop = self.clients.clone();
         let round = async move { closed_loop.timed_round(clients, commands, limit).await };
         self.watch(round, limit)
+    }
+
+    /// Returns the counts of all requests so far.
+    pub(crate) fn counts(&self) -> Counts {
+        self.clients.counts()
     }
 
     /// Runs a round until it ends or the cluster accepts no more commands.

@@ -27,6 +27,9 @@ pub fn await_first_commit(
     limit: Duration,
 ) -> Result<(), RunError> {
     let deadline = Instant::now() + limit;
+    let answered_before = tracker.total().answered;
+    let late_before = tracker.late();
+    let is_answered = || tracker.total().answered > answered_before;
     while Instant::now() < deadline && !interrupt::requested() {
         if let Some(why) = cluster.refuses() {
             return Err(RunError::Failed(why));
@@ -38,13 +41,13 @@ pub fn await_first_commit(
             cluster.submit(Request::new(command, Instant::now(), deadline, Reply::new(id, answers)));
         }
         let next = deadline.min(Instant::now() + RESEND_INTERVAL);
-        while tracker.open() > 0 && tracker.counts().1 == 0 && Instant::now() < next {
+        while tracker.open() > 0 && !is_answered() && Instant::now() < next {
             pacer.sleep_until(pacer.now_ns() + 200_000);
         }
-        if tracker.counts().1 > 0 {
+        if is_answered() {
             return Ok(());
         }
-        if tracker.late() >= MAX_LATE_ANSWERS {
+        if tracker.late() >= late_before + MAX_LATE_ANSWERS {
             let timeout = tracker.timeout();
             return Err(RunError::Failed(format!(
                 "commands are acknowledged, but none within the time-out of {timeout:?}: give the scenario a longer `timeout_ms`"

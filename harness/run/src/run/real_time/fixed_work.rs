@@ -92,7 +92,9 @@ impl Runner<'_> {
 
         let log_bytes = || Ok::<_, RunError>(self.closed.stage().observe()?.total().log_bytes);
         let logged_before = log_bytes()?;
+        let counted_before = self.closed.counts();
         let rounds = self.commit(clients, commands)?;
+        let counts = self.closed.counts() - counted_before;
         if rounds.is_empty() {
             return Ok(Vec::new());
         }
@@ -104,6 +106,7 @@ impl Runner<'_> {
             over_rounds(metric::THROUGHPUT_PER_S, &rounds, per_s),
             over_rounds(metric::FEWER_CLIENTS_PER_S, &with_fewer, per_s),
             over_rounds(metric::CPU_NS_PER_COMMIT, &rounds, cpu_ns_per_commit),
+            Some(Metric::measured(metric::SUCCESS_RATIO, counts.success(), None, counts.due)),
             Some(Metric::measured(metric::LOG_BYTES_PER_COMMIT, logged as f64 / committed, None, 1)),
             Some(Metric::measured(metric::FIXED_COMMANDS, committed, None, 1)),
         ];
@@ -137,13 +140,15 @@ impl Runner<'_> {
 }
 
 /// Returns the number of commands in each turn of each round. They add up to `commands`, unless that is too few to give
-/// every client a command in every round.
+/// every client a command in every round. In all turns but the last, all clients get equally many.
 fn turn_sizes(clients: usize, commands: u64) -> Vec<Vec<u64>> {
     let commands = commands.max(ROUNDS * clients as u64);
     let fitting = commands / (ROUNDS * COMMANDS_PER_CLIENT_AND_TURN * clients as u64);
     let per_round = fitting.clamp(1, USUAL_TURNS_PER_ROUND.max(commands / (ROUNDS * MAX_COMMANDS_PER_TURN)));
     let all = ROUNDS * per_round;
-    let sizes: Vec<_> = (0..all).map(|turn| (commands + turn) / all).collect();
+    let each = commands / clients as u64;
+    let mut sizes: Vec<_> = (0..all).map(|turn| (each + turn) / all * clients as u64).collect();
+    sizes[all as usize - 1] += commands % clients as u64;
     sizes.chunks(per_round as usize).map(<[u64]>::to_vec).collect()
 }
 
@@ -179,6 +184,7 @@ mod tests {
             let sizes = turn_sizes(clients, commands);
             assert_eq!((sizes.len(), sizes.concat().len()), (5, turns));
             assert_eq!(sizes.concat().iter().sum::<u64>(), commands);
+            assert!(sizes.concat()[..turns - 1].iter().all(|size| size.is_multiple_of(clients as u64)));
         }
         assert_eq!(turn_sizes(256, 3), [[256]; 5]);
     }

@@ -8,8 +8,7 @@ use consensus_bench_data::scenario::Phase;
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
-    GeneratorShare, OpenLoop, OtherGenerators, Pacer, PartOfPhase, Recorder, RequestTracker, drain,
-    run_phase_with_others,
+    Control, GeneratorShare, OpenLoop, OtherGenerators, Pacer, PartOfPhase, RequestTracker, run_phase,
 };
 use consensus_bench_load::progress::Progress;
 use consensus_bench_process::output::{note, say};
@@ -43,6 +42,8 @@ pub(super) enum GeneratorRequest {
     Ramp(u64, u64),
     /// End the phase early. This request has no answer of its own.
     Stop,
+    /// Wait for the last request, and report the phases since the last such request.
+    Settle,
     /// Report the submitted and acknowledged commands.
     Claims,
 }
@@ -50,16 +51,26 @@ pub(super) enum GeneratorRequest {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum GeneratorResponse {
     Clock(u64),
-    Phase(Box<Sent>),
+    /// The phase is sent, and its last requests may still be open.
+    PhaseSent,
+    Settled {
+        phases: Vec<Sent>,
+        /// The time from the end of sending until the last answer.
+        draining_ns: u64,
+    },
     Ramp(u64, u64),
-    Claims { submitted: u64, acknowledged: IdSet, resubmissions: u64 },
+    Claims {
+        submitted: u64,
+        acknowledged: IdSet,
+        resubmissions: u64,
+    },
 }
 
 /// A generator's measurements of one phase.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Sent {
     pub(super) record: PartOfPhase,
-    /// The stalls of the generator's machine, or `None` if it was not watched.
+    /// The record of the generator's machine, or `None` if it was not watched.
     pub(super) machine: Option<MachineRecord>,
 }
 
@@ -90,6 +101,7 @@ impl GeneratorPart {
             .of_share(share);
         let tracker = Arc::new(tracker.beside(watch.as_ref().map(|watch| watch.stalls().clone())));
         let progress = Progress::default();
+        let mut sent = Vec::new();
         while let Ok(request) = requests.recv() {
             let answer = match request {
                 GeneratorRequest::Clock => GeneratorResponse::Clock(pacer.now_ns()),
@@ -108,17 +120,20 @@ impl GeneratorPart {
                         seed,
                         progress: &progress,
                     };
-                    if let Some(watch) = &watch {
-                        MachineRecord::reset(watch);
-                    }
                     pacer.sleep_until(start_ns);
-                    let mut record = run_phase_with_others(&pacer, &load, &phase, &mut Coordinator(requests));
-                    drain(&pacer, &tracker);
-                    record.tail = Some(tracker.turn(Recorder::new(scenario.timeout())));
-                    let windows = record.intervals.len() + 1;
-                    let machine =
-                        watch.as_ref().map(|watch| MachineRecord::collect(watch, &pacer, &tracker, windows));
-                    GeneratorResponse::Phase(Box::new(Sent { record: record.into(), machine }))
+                    watch.as_ref().map(MachineRecord::take);
+                    let record =
+                        run_phase(&pacer, &load, &phase, Control::WithOthers(&mut Coordinator(requests)));
+                    sent.push((record, watch.as_ref().map(MachineRecord::take)));
+                    GeneratorResponse::PhaseSent
+                }
+                GeneratorRequest::Settle => {
+                    let sent_until_ns = sent.last().map_or(0, |(record, _)| record.end_ns());
+                    let settle =
+                        |(record, machine)| Sent { record: tracker.settle(&pacer, record).into(), machine };
+                    let phases = sent.drain(..).map(settle).collect();
+                    let draining_ns = tracker.last_answer_ns().saturating_sub(sent_until_ns);
+                    GeneratorResponse::Settled { phases, draining_ns }
                 }
                 GeneratorRequest::Ramp(..) | GeneratorRequest::Stop => continue,
             };

@@ -13,15 +13,15 @@ use consensus_bench_data::results::Metric;
 use consensus_bench_data::scenario::Phase;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
-    GeneratorShare, OpenLoop, OtherGenerators, Pacer, PhaseRecord, Recorder, Turns, drain,
-    run_phase_in_turns, run_phase_with_others,
+    Control, GeneratorShare, OpenLoop, OtherGenerators, Pacer, PhaseRecord, RequestTracker, SentPhase,
+    run_phase,
 };
 use protocol_core::{Cluster, patient};
 use protocol_live::Talk;
 use serde_json::json;
 
 use super::super::RunError;
-use super::generator::{GeneratorPart, GeneratorRequest, GeneratorResponse};
+use super::generator::{GeneratorPart, GeneratorRequest, GeneratorResponse, Sent};
 use super::machine_record::MachineRecord;
 use crate::job::Job;
 use crate::measure::{GeneratorRecord, generator_names};
@@ -39,12 +39,49 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Default)]
 pub(super) struct Generators {
     all: Vec<Generator>,
-    /// Each generator's measurements of the last phase.
-    records: Vec<GeneratorRecord>,
-    /// The stall records of the generators' machines for the last phase.
-    machines: Vec<MachineRecord>,
     /// The maximum error of the agreed start times.
     clock_error_ns: u64,
+}
+
+/// The phases of a load whose requests have all ended.
+pub(super) struct SettledLoad {
+    pub(super) phases: Vec<SettledPhase>,
+    /// The time from the end of sending until the last answer.
+    pub(super) draining_ns: u64,
+}
+
+/// The measurements of a phase by all generators.
+pub(super) struct SettledPhase {
+    pub(super) record: PhaseRecord,
+    /// The record of the other generators' machines, if any was watched.
+    pub(super) machine: Option<MachineRecord>,
+    /// The measurements of each of the other generators.
+    pub(super) generators: Vec<GeneratorRecord>,
+}
+
+impl SettledPhase {
+    /// Merges the parts of the other generators, which have these names, into this process's record.
+    fn new(own: PhaseRecord, parts: Vec<Sent>, names: &[String]) -> SettledPhase {
+        let of_generator = |(part, name): (&Sent, &String)| {
+            // A quota's throttling is no stall of the machine.
+            let is_throttled = part.machine.as_ref().is_some_and(|machine| machine.periods.throttled > 0);
+            let outside_stalls = part.record.windows().filter_map(|window| window.outside_stalls.clone());
+            GeneratorRecord {
+                name: name.clone(),
+                responses: part.record.windows().map(|window| window.requests.response.clone()).collect(),
+                outside_stalls: outside_stalls.filter(|_| !is_throttled).collect(),
+            }
+        };
+        let generators = parts.iter().zip(names).map(of_generator).collect();
+        let (records, machines): (Vec<_>, Vec<_>) =
+            parts.into_iter().map(|part| (part.record, part.machine)).unzip();
+        let record = if records.is_empty() { own } else { own.together(records) };
+        SettledPhase {
+            record,
+            machine: machines.into_iter().flatten().reduce(MachineRecord::merge),
+            generators,
+        }
+    }
 }
 
 struct Generator {
@@ -89,16 +126,16 @@ impl Generators {
         (of > 0).then_some(GeneratorShare { generator: of, of })
     }
 
-    /// Runs a phase. With other generators, it also waits until all requests have ended.
-    pub(super) fn run_phase(
+    /// Sends a phase. `control` applies only if this process sends the whole load.
+    pub(super) fn send_phase(
         &mut self,
         pacer: &Pacer,
         load: &OpenLoop<'_>,
         phase: &Phase,
-        turns: Option<&mut dyn Turns>,
-    ) -> Result<PhaseRecord, RunError> {
+        control: Control<'_>,
+    ) -> Result<SentPhase, RunError> {
         if self.all.is_empty() {
-            return Ok(run_phase_in_turns(pacer, load, phase, turns));
+            return Ok(run_phase(pacer, load, phase, control));
         }
         self.estimate_clock_offsets(pacer).map_err(failed)?;
         // The error is half the slowest round trip.
@@ -109,50 +146,54 @@ impl Generators {
             generator.send(&request).map_err(failed)?;
         }
         pacer.sleep_until(start_ns);
-        let mut record = run_phase_with_others(pacer, load, phase, self);
+        let record = run_phase(pacer, load, phase, Control::WithOthers(self));
         if interrupt::requested() {
             // A generator that has exited is reported when its answer is read.
             self.all.iter().for_each(|generator| drop(generator.send(&GeneratorRequest::Stop)));
         }
-        drain(pacer, load.book);
-        record.tail = Some(load.book.turn(Recorder::new(load.timeout)));
         // A generator that cannot keep up takes up to twice the planned time.
-        let patience = patient(RESPONSE_TIMEOUT) + load.timeout + Duration::from_secs_f64(phase.duration_s);
-        let mut parts = Vec::new();
-        self.machines.clear();
-        self.records.clear();
-        let hosts: Vec<&str> = self.all.iter().map(|generator| generator.talk.name()).collect();
-        for (generator, name) in self.all.iter().zip(generator_names(&hosts)) {
+        let patience = patient(RESPONSE_TIMEOUT) + Duration::from_secs_f64(phase.duration_s);
+        for generator in &self.all {
             let mut answer = generator.receive(patience).map_err(failed)?;
             // After an interrupt, a generator's ramp counts may still be unread.
             while let (GeneratorResponse::Ramp(..), true) = (&answer, interrupt::requested()) {
                 answer = generator.receive(patience).map_err(failed)?;
             }
-            match answer {
-                GeneratorResponse::Phase(sent) => {
-                    let outside_stalls = sent.machine.as_ref().map(MachineRecord::outside_stalls);
-                    self.records.push(GeneratorRecord {
-                        name,
-                        responses: sent.record.responses(),
-                        outside_stalls: outside_stalls.unwrap_or_default(),
-                    });
-                    parts.push(sent.record);
-                    self.machines.extend(sent.machine);
+            if !matches!(answer, GeneratorResponse::PhaseSent) {
+                return Err(generator.unexpected_response(&answer));
+            }
+        }
+        Ok(record)
+    }
+
+    /// Waits until the requests of all generators have ended. `sent` has all phases since the last call.
+    pub(super) fn settle(
+        &self,
+        pacer: &Pacer,
+        tracker: &RequestTracker,
+        sent: Vec<SentPhase>,
+    ) -> Result<SettledLoad, RunError> {
+        for generator in &self.all {
+            generator.send(&GeneratorRequest::Settle).map_err(failed)?;
+        }
+        let sent_until_ns = sent.last().map_or(0, SentPhase::end_ns);
+        let own: Vec<PhaseRecord> = sent.into_iter().map(|phase| tracker.settle(pacer, phase)).collect();
+        let mut longest_ns = tracker.last_answer_ns().saturating_sub(sent_until_ns);
+        let mut theirs = Vec::new();
+        for generator in &self.all {
+            match generator.receive(patient(RESPONSE_TIMEOUT) + tracker.timeout()).map_err(failed)? {
+                GeneratorResponse::Settled { phases, draining_ns } => {
+                    theirs.push(phases.into_iter());
+                    longest_ns = longest_ns.max(draining_ns);
                 }
                 other => return Err(generator.unexpected_response(&other)),
             }
         }
-        Ok(record.together(parts, load.timeout))
-    }
-
-    /// Takes each generator's measurements of the last phase.
-    pub(super) fn take_records(&mut self) -> Vec<GeneratorRecord> {
-        std::mem::take(&mut self.records)
-    }
-
-    /// Merges the stall records of all machines for the last phase.
-    pub(super) fn merge_machine_records(&mut self, own: Option<MachineRecord>) -> Option<MachineRecord> {
-        own.into_iter().chain(self.machines.drain(..)).reduce(MachineRecord::merge)
+        let hosts: Vec<&str> = self.all.iter().map(|generator| generator.talk.name()).collect();
+        let names = generator_names(&hosts);
+        let merge =
+            |own| SettledPhase::new(own, theirs.iter_mut().filter_map(Iterator::next).collect(), &names);
+        Ok(SettledLoad { phases: own.into_iter().map(merge).collect(), draining_ns: longest_ns })
     }
 
     /// Returns the merged claims of all clients, and the number of commands that generators resent.

@@ -12,6 +12,7 @@ pub(super) mod ladder;
 mod machine_record;
 pub(crate) mod open;
 pub(crate) mod own_memory;
+mod phase_report;
 pub(crate) mod phases;
 mod probes;
 mod rung;

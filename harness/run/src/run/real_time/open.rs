@@ -7,7 +7,7 @@ use consensus_bench_data::machine::{ThreadOwner, keep_to_cores_of};
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::{Arrivals, Phase};
 use consensus_bench_load::command_maker::CommandMaker;
-use consensus_bench_load::load::{OpenLoop, Pacer, PhaseRecord, Recorder, RequestTracker, drain, run_phase};
+use consensus_bench_load::load::{Control, OpenLoop, Pacer, RequestTracker, SentPhase, run_phase};
 use consensus_bench_load::progress::Progress;
 use protocol_core::Cluster;
 
@@ -91,20 +91,21 @@ impl OpenClients {
         }
     }
 
-    /// Runs the phase with this number.
-    pub fn run(&self, number: u64, phase: &Phase) -> PhaseRecord {
-        run_phase(&self.pacer, &self.open_loop(number), phase)
+    /// Sends the phase with this number.
+    pub fn send(&self, number: u64, phase: &Phase) -> SentPhase {
+        run_phase(&self.pacer, &self.open_loop(number), phase, Control::Alone)
     }
 
-    /// Waits until every request has ended, and returns the record of those that ended after the last phase.
-    pub(crate) fn wait_for_tail(&self) -> Recorder {
-        drain(&self.pacer, &self.tracker);
-        self.tracker.turn(Recorder::new(self.load.timeout))
+    /// Sends a phase without keeping the records of its intervals, and returns its length in nanoseconds.
+    pub fn send_unmeasured(&self, number: u64, phase: &Phase) -> u64 {
+        let sent = self.send(number, phase);
+        sent.intervals.iter().for_each(|interval| self.tracker.discard(interval.window));
+        sent.duration_ns()
     }
 
     /// Waits until every request has ended.
     pub fn finish(self) -> Arc<RequestTracker> {
-        drain(&self.pacer, &self.tracker);
+        self.tracker.drain(&self.pacer);
         self.tracker
     }
 }

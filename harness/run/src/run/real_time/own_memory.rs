@@ -23,7 +23,7 @@ const CLIENTS: usize = 16;
 
 /// Adds the metric to the result, unless there is no counting allocator, or the scenario's rate or the cluster is too slow.
 pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), RunError> {
-    let Some(measured) = job.plan.measured_phase().map(|index| &job.plan.phases[index]) else {
+    let Some(measured) = job.plan.measured_phases().next() else {
         return Ok(());
     };
     let allowed_s = MAX_DURATION_FACTOR * measured.duration_s;

@@ -1,46 +1,37 @@
 //! Runs phases of open-loop load on one cluster, and then the ladder of rates on fresh clusters.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::findings::bottlenecks;
-use consensus_bench_data::files::file_name;
 use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::results::{Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, left_out};
+use consensus_bench_data::results::{Metric, Outcome, ResourceSample};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Phase, PhaseKind};
-use consensus_bench_load::load::{Pacer, PhaseRecord, Recorder, RequestTracker, Turns, drain};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::{Control, Pacer, RequestTracker, Turns};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::spin::{MAX_SPIN_RATE_PER_S, Spin};
-use consensus_bench_load::{interrupt, quantity};
-use consensus_bench_process::output::note;
-use hdrhistogram::Histogram;
-use protocol_core::{Cluster, Floors};
+use protocol_core::Cluster;
 
 use super::super::RunError;
 use super::after_exit::check_after_exit;
-use super::generators::Generators;
+use super::generators::{Generators, SettledPhase};
 use super::ladder::{self, Ladder};
-use super::machine_record::{MachineRecord, outside_stalls};
-use super::open::OpenLoad;
+use super::machine_record::MachineRecord;
+use super::open::{OpenClients, OpenLoad};
+use super::phase_report::{MeasuredPhase, report_phases};
 use super::probes::{ProbeRunner, RECOVERY_TIMEOUT};
 use super::stage::Stage;
 use super::{capacity, harness_cost, own_memory};
-use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
 use crate::job::Job;
-use crate::measure::{
-    GeneratorRecord, conduct_of_phase, derived_metrics, disturbances, disturbances_outside_stalls, interval,
-    latency_metrics, latency_metrics_outside_stalls, metrics_outside_stalls, phase_metrics,
-    read_write_metrics, remove_floor_ratios,
-};
-use crate::place::{is_program, is_server, rate_limit_per_s};
-use crate::reading::reads_bypass_log;
-use crate::resources::{Sampler, memory_growth, resident_bytes_in_use, resource_metrics, within};
-use crate::run::core_use::{CoreUse, MAX_WAIT_SHARE};
+use crate::measure::derived_metrics;
+use crate::place::{is_program, rate_limit_per_s};
+use crate::resources::{Sampler, resident_bytes_in_use};
+use crate::run::core_use::CoreUse;
 use crate::safety::Claims;
 use consensus_bench_load::machine::CpuTimes;
 use consensus_bench_load::machine::stall_watch::StallWatch;
@@ -209,11 +200,10 @@ impl LoadRecord {
     /// Replaces this process's CPU time in each interval with the CPU time of a replica program.
     fn take_cpu_from_replay(&mut self, cluster: &dyn Cluster) {
         for interval in self.phases.iter_mut().flat_map(|phase| &mut phase.record.intervals) {
-            let [before, after] =
-                [interval.start_ns, interval.start_ns + interval.duration_ns].map(|at_ns| {
-                    let until = self.epoch + Duration::from_nanos(at_ns);
-                    (!interrupt::requested()).then(|| cluster.cpu_ns_by_replay(until)).flatten()
-                });
+            let [before, after] = [interval.start_ns, interval.end_ns()].map(|at_ns| {
+                let until = self.epoch + Duration::from_nanos(at_ns);
+                (!interrupt::requested()).then(|| cluster.cpu_ns_by_replay(until)).flatten()
+            });
             let replayed = after.zip(before).map(|(after, before)| after - before);
             interval.cpu = interval
                 .cpu
@@ -222,21 +212,6 @@ impl LoadRecord {
             interval.heap = None;
         }
     }
-}
-
-struct MeasuredPhase {
-    kind: PhaseKind,
-    record: PhaseRecord,
-    /// The machine's stalls, or `None` if the machine was not watched.
-    machine: Option<MachineRecord>,
-    /// The records of the individual generators, if there were several.
-    generators: Vec<GeneratorRecord>,
-    /// The response times of reads in each block. The list is empty if the workload has no reads.
-    reads: Vec<Histogram<u64>>,
-    /// The CPU time spent spinning, if the threads spun.
-    spun_ns: Option<u64>,
-    /// The share of the time in which other programs kept the cluster from its core, if it was read.
-    waited_share: Option<f64>,
 }
 
 /// The inputs of the load's thread.
@@ -277,51 +252,8 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
     })?;
     let pacer = &clients.pacer;
     let tracker = clients.tracker.clone();
-    let mut phases: Vec<MeasuredPhase> = Vec::with_capacity(scenario.phases.len());
-    for (index, phase) in scenario.phases.iter().enumerate() {
-        if interrupt::requested() || cluster.refuses().is_some() {
-            break;
-        }
-        if let Some(watch) = &watch {
-            MachineRecord::reset(watch);
-        }
-        let turns = turns.as_deref_mut().filter(|_| ladder.is_none()).map(|turns| turns as &mut dyn Turns);
-        let spin = spin.clone().filter(|_| is_low_and_constant(phase));
-        let spun_so_far = || spin.as_ref().map(|spin| spin.spent().process_ns);
-        let spun_before = spun_so_far();
-        tracker.spin_with(spin.clone());
-        // Further generators are other programs, which would count as a disturbance.
-        let is_watched = scenario.measured_phase() == Some(index) && generators.own_share().is_none();
-        let before = is_watched.then(|| CoreUse::of(&**cluster));
-        let record = generators.run_phase(pacer, &clients.open_loop(index as u64), phase, turns)?;
-        let waited_share = before.map(|before| CoreUse::of(&**cluster).share_waited_since(&before));
-        let spun_ns = spun_so_far().zip(spun_before).map(|(after, before)| after - before);
-        let windows = record.intervals.len() + usize::from(record.tail.is_some());
-        let machine = watch.as_ref().map(|watch| MachineRecord::collect(watch, pacer, &tracker, windows));
-        let machine = generators.merge_machine_records(machine);
-        let mut reads = tracker.take_reads();
-        // Blocks from before the phase are dropped.
-        let reads = reads.split_off(reads.len().saturating_sub(windows));
-        let generators = generators.take_records();
-        phases.push(MeasuredPhase {
-            kind: phase.kind,
-            record,
-            machine,
-            generators,
-            reads,
-            spun_ns,
-            waited_share,
-        });
-    }
-    drain(pacer, &tracker);
-    if let Some(last) = phases.last_mut().filter(|last| last.record.tail.is_none()) {
-        last.record.tail = Some(tracker.turn(Recorder::new(scenario.timeout())));
-        last.reads.extend(tracker.take_reads());
-        if let (Some(watch), Some(machine)) = (&watch, &mut last.machine) {
-            machine.outside_stalls.extend(outside_stalls(watch, pacer, &tracker, 1));
-            machine.periods = machine.periods.worse(watch.take_periods());
-        }
-    }
+    let own_turns = turns.as_deref_mut().filter(|_| ladder.is_none()).map(|turns| turns as &mut dyn Turns);
+    let phases = run_phases(scenario, &clients, &mut generators, watch.as_ref(), spin, own_turns)?;
     drop(watch);
     if let Some(ladder) = &mut ladder {
         let first_seed = scenario.phases.len() as u64;
@@ -354,6 +286,50 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
     })
 }
 
+/// Sends the phases one after the other, and then waits for their requests. A backlog so goes on into the next phase.
+fn run_phases(
+    plan: &Plan,
+    clients: &OpenClients,
+    generators: &mut Generators,
+    watch: Option<&StallWatch>,
+    spin: Option<Arc<Spin>>,
+    mut turns: Option<&mut dyn Turns>,
+) -> Result<Vec<MeasuredPhase>, RunError> {
+    let mut sent = Vec::new();
+    let mut readings = Vec::new();
+    for (index, phase) in plan.phases.iter().enumerate() {
+        let load = clients.open_loop(index as u64);
+        if interrupt::requested() || load.cluster.refuses().is_some() {
+            break;
+        }
+        // What came before the phase is dropped.
+        watch.map(MachineRecord::take);
+        let spin = spin.clone().filter(|_| is_low_and_constant(phase));
+        let spun_so_far = || spin.as_ref().map(|spin| spin.spent().process_ns);
+        let spun_before = spun_so_far();
+        clients.tracker.spin_with(spin.clone());
+        // Further generators are other programs, which would count as a disturbance.
+        let is_watched = plan.measured_kind() == Some(phase.kind) && generators.own_share().is_none();
+        let before = is_watched.then(|| CoreUse::of(&**load.cluster));
+        let control = match &mut turns {
+            Some(turns) => Control::InTurns(*turns),
+            None => Control::Alone,
+        };
+        sent.push(generators.send_phase(&clients.pacer, &load, phase, control)?);
+        let waited_share = before.map(|before| CoreUse::of(&**load.cluster).share_waited_since(&before));
+        let spun_ns = spun_so_far().zip(spun_before).map(|(after, before)| after - before);
+        readings.push((phase.kind, watch.map(MachineRecord::take), spun_ns, waited_share));
+    }
+    let settled = generators.settle(&clients.pacer, &clients.tracker, sent)?;
+    let mut phases = Vec::new();
+    for (phase, (kind, own_machine, spun_ns, waited_share)) in settled.phases.into_iter().zip(readings) {
+        let SettledPhase { record, machine, generators } = phase;
+        let machine = own_machine.into_iter().chain(machine).reduce(MachineRecord::merge);
+        phases.push(MeasuredPhase { kind, record, machine, generators, spun_ns, waited_share });
+    }
+    Ok(phases)
+}
+
 fn is_low_and_constant(phase: &Phase) -> bool {
     phase.ramp.is_none() && phase.rate_per_s <= MAX_SPIN_RATE_PER_S
 }
@@ -371,60 +347,8 @@ fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut Row) -> Result<(
         return Ok(());
     }
     let scenario = &job.plan;
-    let floors = (job.protocol.descriptor().floors)(scenario.replicas);
-    let measured = scenario.measured_phase();
-    for (index, MeasuredPhase { kind, record, machine, generators, reads, spun_ns, waited_share }) in
-        load.phases.iter().enumerate()
-    {
-        let delays = machine.as_ref().map(|machine| &machine.delays);
-        let mut phase = phase_result(*kind, record, floors, scenario);
-        if let Some(MachineRecord { outside_stalls, delays, periods }) = machine {
-            let outside =
-                metrics_outside_stalls(&phase.metrics, outside_stalls, delays, *periods, scenario.seed);
-            phase.metrics.extend(outside);
-        }
-        if reads_bypass_log(&job.protocol.descriptor(), &job.checked_settings()?) {
-            remove_floor_ratios(&mut phase.metrics);
-        }
-        let name =
-            format!("{}.{}{}.{index}-{}", scenario.name, row.protocol, row.variant_after("."), kind.name());
-        match write_histograms(folder, &name, record, delays, generators) {
-            Ok(histograms) => phase.histograms = histograms,
-            // Keep the measurements even if their histogram file cannot be written.
-            Err(error) => note!("{}: {error}", job.id()),
-        }
-        row.phases.push(phase);
-        if Some(index) == measured {
-            let metrics = row.phases[index].metrics.clone();
-            row.disturbed = match machine {
-                Some(_) => disturbances_outside_stalls(record, &metrics),
-                None => disturbances(&metrics),
-            };
-            if row.disturbed.is_empty() && is_server(&*job.protocol) {
-                row.disturbed.extend(stalls_of_server(&metrics));
-            }
-            // Failed requests never count as stalled, so only the cluster's wait shows that it was starved.
-            row.disturbed.extend(CoreUse::disturbance(waited_share.as_slice()));
-            let excluding = machine.as_ref().filter(|_| left_out(&metrics).is_some());
-            row.metrics.extend(metrics);
-            row.metrics.extend(latency_metrics(record, scenario.seed));
-            if let Some(machine) = excluding {
-                row.metrics.extend(latency_metrics_outside_stalls(&machine.outside_stalls, scenario.seed));
-            }
-            // Each generator knows only its own reads.
-            if generators.is_empty() {
-                row.metrics.extend(read_write_metrics(record, reads, scenario.seed));
-            }
-            row.metrics.extend(generators.iter().flat_map(|one| one.metrics(scenario.seed)));
-            row.metrics.extend(load.metrics.clone());
-            let sent = record.lateness.len();
-            let spun = spun_ns.map(|ns| ns as f64 / sent.max(1) as f64);
-            row.metrics
-                .extend(spun.map(|ns| Metric::measured(metric::SPIN_CPU_NS_PER_REQUEST, ns, None, sent)));
-            row.conduct = conduct_of_phase(record, scenario, &floors, job.timing());
-            row.resources = resource_use(scenario, record, &load.samples, &mut row.metrics);
-        }
-    }
+    report_phases(job, load.phases, &load.samples, folder, row)?;
+    row.metrics.extend(load.metrics);
     match &load.ladder {
         Some(ladder) => ladder.report(scenario, row),
         None => derived_metrics(scenario, None, row),
@@ -435,76 +359,4 @@ fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut Row) -> Result<(
         resources.bottlenecks = found;
     }
     Ok(())
-}
-
-/// Writes a phase's histogram log, and returns a map from each tag to the file's name.
-fn write_histograms(
-    folder: &Path,
-    name: &str,
-    record: &PhaseRecord,
-    delays: Option<&Histogram<u64>>,
-    generators: &[GeneratorRecord],
-) -> Result<BTreeMap<String, String>, LogError> {
-    let file = file_name(name, "hlog");
-    histogram_log::write_with_machine(&folder.join(&file), record, delays, generators)?;
-    let of_machine = delays.map(|_| histogram_log::MACHINE_TAG);
-    let tags = histogram_log::TAGS.into_iter().chain(of_machine).map(String::from);
-    let of_generators = generators.iter().map(|one| histogram_log::tag_of(&one.name));
-    Ok(tags.chain(of_generators).map(|tag| (tag, file.clone())).collect())
-}
-
-/// Adds the phase's resource metrics and returns its samples, or returns `None` if it was not sampled.
-fn resource_use(
-    plan: &Plan,
-    record: &PhaseRecord,
-    samples: &[ResourceSample],
-    metrics: &mut Vec<Metric>,
-) -> Option<ResourceUse> {
-    let first = record.intervals.first()?;
-    let last = record.intervals.last()?;
-    let from_s = first.start_ns as f64 / 1e9;
-    let until_s = (last.start_ns + last.duration_ns) as f64 / 1e9;
-    let samples = within(samples, from_s, until_s);
-    if samples.is_empty() {
-        return None;
-    }
-    metrics.extend(resource_metrics(samples, plan.seed));
-    Some(ResourceUse {
-        samples: samples.to_vec(),
-        memory_growth_of: memory_growth(samples).map(|growth| growth.of),
-        bottlenecks: Vec::new(),
-    })
-}
-
-fn phase_result(kind: PhaseKind, record: &PhaseRecord, floors: Floors, plan: &Plan) -> PhaseResult {
-    let start_ns = record.intervals.first().map_or(0, |first| first.start_ns);
-    PhaseResult {
-        phase: kind,
-        duration_s: record.intervals.iter().map(|block| block.duration_ns as f64 / 1e9).sum(),
-        intervals: record.intervals.iter().map(|block| interval(block, start_ns)).collect(),
-        metrics: phase_metrics(record, floors, plan.seed),
-        histograms: BTreeMap::new(),
-    }
-}
-
-/// Returns the reason to mark a server's row for the machine's stalls. They can't simply be left out as for a library, because
-/// the server's own processes may have caused them.
-fn stalls_of_server(metrics: &[Metric]) -> Option<String> {
-    let stalled =
-        metrics.iter().find(|one| one.key == metric::STALLED_SHARE && one.value > MAX_WAIT_SHARE)?;
-    Some(format!("{} of the requests met a stall of the machine", quantity::share(stalled.value)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_server_is_disturbed_by_frequent_stalls() {
-        let reason = |share| stalls_of_server(&[Metric::measured(metric::STALLED_SHARE, share, None, 100)]);
-        assert_eq!(
-            [reason(0.05), reason(0.44)],
-            [None, Some("44 % of the requests met a stall of the machine".into())]
-        );
-    }
 }

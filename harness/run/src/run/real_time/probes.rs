@@ -6,24 +6,20 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{
-    ArrivalSchedule, OpenLoop, Pacer, Recorder, SlowLimit, Turns, drain, run_phase_within,
-};
+use consensus_bench_load::ledger::Summary;
+use consensus_bench_load::load::{ArrivalSchedule, Control, OpenLoop, Pacer, SlowLimit, Turns};
 use consensus_bench_load::machine::{CoresReading, allowed_cores, fixed_computation_ns};
 use tokio::runtime::Handle;
 
 use super::super::RunError;
 use super::first_commit::await_first_commit;
-use super::generators::Generators;
+use super::generators::{Generators, SettledLoad};
 use super::ladder::{Ladder, PlannedProbe};
 use super::rung::Probe;
-use crate::measure::Steadiness;
 use crate::run::core_use::CoreUse;
 
 /// The time that an overloaded system gets to answer within the latency target again.
 pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The polling interval for the last commit, and so the precision of its time.
-const POLL_INTERVAL_NS: u64 = 100_000;
 /// The share by which a probe's request count may exceed the count that its rate implies.
 const MAX_SURPLUS_SHARE: f64 = 0.005;
 /// The request count from which the number of Poisson arrivals varies by less than `MAX_SURPLUS_SHARE`.
@@ -107,62 +103,36 @@ impl ProbeRunner<'_> {
             requests: (FAILING_SHARE * rate_per_s * duration_s).ceil() as u64,
         };
         let may_end_early = is_endurance_run && self.generators.own_share().is_none();
-        let mut record = match may_end_early {
-            true => run_phase_within(self.pacer, load, &phase, limit),
-            false => self.generators.run_phase(self.pacer, load, &phase, None)?,
-        };
-        let sent_until_ns = record.intervals.last().map_or(0, |last| last.start_ns + last.duration_ns);
-        let draining_ns = match &record.tail {
-            // Other generators have already waited for their answers, and report only how long those took.
-            Some(tail) => tail.service.max(),
-            None => self.await_last_commit(load).saturating_sub(sent_until_ns),
-        };
+        let control = if may_end_early { Control::Within(limit) } else { Control::Alone };
+        let sent = self.generators.send_phase(self.pacer, load, &phase, control)?;
+        let SettledLoad { phases, draining_ns } =
+            self.generators.settle(self.pacer, load.book, vec![sent])?;
         let after = CoreUse::of(&**load.cluster);
         let stolen_s = CoresReading::of(&cores).stolen_s_since(&cores_before);
-        record.tail.get_or_insert_with(|| load.book.turn(Recorder::new(load.timeout)));
 
-        let recorders = || record.intervals.iter().map(|interval| &interval.recorder).chain(&record.tail);
-        let commits: u64 = recorders().map(|recorder| recorder.succeeded).sum();
-        let failed: u64 = recorders().map(Recorder::failed).sum();
-        let sending_ns: u64 = record.intervals.iter().map(|interval| interval.duration_ns).sum();
+        let record = &phases[0].record;
+        let requests = record.requests();
+        let commits = requests.counts.answered;
+        let sending_ns = record.duration_ns();
         let cpu_ns = after.cpu.zip(before.cpu).map(|(after, before)| (after - before).others_ns());
         let cpu_ns = cpu_ns.filter(|&cpu_ns| self.measures_cpu && cpu_ns > 0 && commits > 0);
-        let Steadiness { p50_ns, p99_ns, .. } = Steadiness::of(&record);
+        // A probe that is too short for a request has no success and no times.
+        let Summary { success, p50_ns, p99_ns, .. } = requests.summary(sending_ns);
+        let [success, p50_ns, p99_ns] = [success, p50_ns, p99_ns].map(|value| value.max(0.0));
         let covered_ns: u64 = record.intervals.iter().map(|interval| interval.covered_ns).sum();
-        let was_too_slow = may_end_early && p99_ns > limit.response_ns;
+        let was_too_slow = may_end_early && p99_ns > limit.response_ns as f64;
         Ok(Probe {
             planned_s: if was_too_slow { covered_ns as f64 / 1e9 } else { duration_s },
             sending_s: sending_ns as f64 / 1e9,
             draining_s: draining_ns as f64 / 1e9,
             commits,
-            success: commits as f64 / (commits + failed).max(1) as f64,
-            p50_ns: p50_ns as f64,
-            p99_ns: p99_ns as f64,
+            success,
+            p50_ns,
+            p99_ns,
             cpu_ns_per_commit: cpu_ns.map(|cpu_ns| cpu_ns as f64 / commits as f64),
             waited_share: after.waited_since(&before) as f64 / (sending_ns + draining_ns).max(1) as f64,
             stolen_s,
         })
-    }
-
-    /// Waits until every request has ended. Returns the time of the last success, or 0 if there was none during the
-    /// wait.
-    fn await_last_commit(&self, load: &OpenLoop<'_>) -> u64 {
-        let mut commits = 0;
-        let mut last_commit_ns = 0;
-        loop {
-            let is_over = load.book.open() == 0;
-            let (_, succeeded, _) = load.book.counts();
-            if succeeded > commits {
-                commits = succeeded;
-                last_commit_ns = self.pacer.now_ns();
-            }
-            if is_over || interrupt::requested() {
-                drain(self.pacer, load.book);
-                return last_commit_ns;
-            }
-            self.pacer.sleep_until(self.pacer.now_ns() + POLL_INTERVAL_NS);
-            load.book.give_up_overdue();
-        }
     }
 }
 
@@ -190,9 +160,7 @@ fn await_recovery(pacer: &Pacer, load: &OpenLoop<'_>, plan: &Plan) {
         let asked = Instant::now();
         let left = deadline.saturating_duration_since(Instant::now());
         let answered = await_first_commit(pacer, load.cluster, load.book, load.payload, left);
-        drain(pacer, load.book);
-        // These requests are not reported.
-        load.book.turn(Recorder::new(load.timeout));
+        load.book.drain(pacer);
         if answered.is_ok() && asked.elapsed().as_secs_f64() <= in_time {
             break;
         }

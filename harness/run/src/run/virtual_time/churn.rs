@@ -4,10 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use consensus_bench_data::summary::SPREAD_TIMEOUT;
 use protocol_core::{Fault, Observation, ReplicaId, Time};
 
 use super::super::RunError;
-use super::exact::VirtualClosedLoop;
+use super::clients::VirtualClients;
 use crate::measure::Churn;
 
 /// The interval at which suspicions are sampled and updates are sent, and so the precision of the times.
@@ -16,39 +17,39 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MIN_DOWNTIME: Duration = Duration::from_secs(5);
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
-impl VirtualClosedLoop {
+impl VirtualClients {
     /// Crashes the fifth of the replicas with the highest ids, and at least one. Restarts them once all others have
     /// detected the crash, or the limit has passed.
     pub(crate) fn churn(&mut self, replicas: usize) -> Result<Churn, RunError> {
         let all: Vec<ReplicaId> = ReplicaId::all(replicas).collect();
         let victims = &all[replicas - (replicas / 5).max(1)..];
         let mut suspicions = SuspicionTracker::default();
-        suspicions.update(&self.clients.simulation.observe());
-        let crashed = self.clients.now();
+        suspicions.update(&self.simulation.observe());
+        let crashed = self.now();
         for &victim in victims {
-            self.clients.simulation.inject(Fault::Crash(victim))?;
+            self.simulation.inject(Fault::Crash(victim))?;
         }
         let mut detected = None;
-        while self.clients.now() < crashed + WAIT_TIMEOUT {
-            self.clients.simulation.run_until(self.clients.now() + POLL_INTERVAL);
-            let observation = self.clients.simulation.observe();
+        while self.now() < crashed + WAIT_TIMEOUT {
+            self.simulation.run_until(self.now() + POLL_INTERVAL);
+            let observation = self.simulation.observe();
             suspicions.update(&observation);
-            detected = detected
-                .or_else(|| all_suspect(&observation, victims).then(|| self.clients.now().0 - crashed.0));
+            detected =
+                detected.or_else(|| all_suspect(&observation, victims).then(|| self.now().0 - crashed.0));
             let has_a_detector = !suspicions.seen.is_empty();
             let is_noticed = detected.is_some() || !has_a_detector;
             // A protocol that suspects no replica within half of the limit has no failure detector.
             let waited = if has_a_detector { MIN_DOWNTIME } else { WAIT_TIMEOUT / 2 };
-            if is_noticed && self.clients.now() >= crashed + waited {
+            if is_noticed && self.now() >= crashed + waited {
                 break;
             }
         }
-        let restarted = self.clients.now();
+        let restarted = self.now();
         for &victim in victims {
-            self.clients.simulation.inject(Fault::Restart(victim))?;
+            self.simulation.inject(Fault::Restart(victim))?;
         }
         let convergence_ns = self.converge(restarted, &mut suspicions);
-        self.clients.drain()?;
+        self.drain()?;
         Ok(Churn {
             detection_ns: detected,
             false_suspicions: (!suspicions.seen.is_empty()).then_some(suspicions.wrong),
@@ -58,11 +59,11 @@ impl VirtualClosedLoop {
 
     /// Sends an update at every step until one has reached all replicas, and returns the time since the restart.
     fn converge(&mut self, restarted: Time, suspicions: &mut SuspicionTracker) -> Option<u64> {
-        while self.clients.now() < restarted + WAIT_TIMEOUT {
-            self.send(self.clients.now());
-            self.clients.simulation.run_until(self.clients.now() + POLL_INTERVAL);
-            suspicions.update(&self.clients.simulation.observe());
-            let answers = self.clients.take_answers();
+        while self.now() < restarted + WAIT_TIMEOUT {
+            self.send(self.now(), self.now() + SPREAD_TIMEOUT);
+            self.simulation.run_until(self.now() + POLL_INTERVAL);
+            suspicions.update(&self.simulation.observe());
+            let answers = self.take_answers();
             if let Some(first) = answers.iter().find(|answered| answered.outcome.is_ok()) {
                 return Some(first.answered.0 - restarted.0);
             }

@@ -6,13 +6,15 @@ use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{ExactCell, ExactResult, Metric, Outcome, Places, Safety};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_data::summary::SPREAD_TIMEOUT;
 use consensus_bench_data::{metric, topology};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use protocol_core::{Answered, ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
+use protocol_core::{ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
 
 use super::super::RunError;
 use super::clients::VirtualClients;
+use super::closed_loop::VirtualClosedLoop;
 use super::exact_open;
 use super::flushes::flushes_in_sequence;
 use super::reads::measure_read_costs;
@@ -21,22 +23,13 @@ use super::usage::MachineUsage;
 use crate::costs::{CostModel, doubts_about_costs};
 use crate::job::Job;
 use crate::measure::{
-    Dissemination, ExactRecord, LagSums, Latencies, LinkTimes, closed_loop_metrics, conduct,
-    dissemination_metrics, exact_metrics, growth_fits, growth_metrics, message_variant_metrics,
-    remove_floor_ratios,
+    ExactRecord, LinkTimes, closed_loop_metrics, conduct, dissemination_metrics, exact_metrics, growth_fits,
+    growth_metrics, message_variant_metrics, remove_floor_ratios,
 };
 use crate::reading::reads_bypass_log;
 use crate::resources::ThreadHeapCounts;
 use crate::safety::is_settled;
 
-/// The number of observations of the cluster while commands are counted.
-const OBSERVATIONS: u64 = 32;
-/// An update that has not reached every replica within this time is incomplete. It is longer than any repair on any of
-/// the topologies, and independent of the scenario's timeout, which is for real time.
-const SPREAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most answers for each client that a loop awaits after its warm-up, until the warm-up's requests have ended. A
-/// request that is slower still may have been starved, and then ends only with the load.
-const MAX_ANSWERS_AFTER_WARM_UP: usize = 4;
 /// The time limit for lagging replicas to catch up after the last answer, and the polling interval.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -117,35 +110,27 @@ impl Combination<'_> {
         let spreads = descriptor.order == Order::Set;
         // A protocol that tolerates no crash cannot recover.
         let recovers = self.plan.recovery && (descriptor.tolerates)(self.replicas, &spec.settings) > 0;
-        let mut run = VirtualClosedLoop {
-            clients: VirtualClients::start(&*self.job.protocol, &spec, self.job.plan.payload_bytes)?,
-            timeout: spreads.then_some(SPREAD_TIMEOUT),
-            spreading: Dissemination::default(),
-            looks: None,
-            first_counted: CommandId(0),
-        };
-        run.warm_up(self.clients, self.plan.warm_up_commits.max(1))?;
-        let (before, started, heap_before) = run.snapshot();
-        let sent_before = run.clients.simulation.sent();
-        let usage_before = MachineUsage::read(&*run.clients.simulation);
-        run.spreading = Dissemination::default();
-        run.looks = Some(LagSums::default());
-        let latencies = run.commit(self.plan.commits)?;
-        let (after, ended, heap_after) = run.snapshot();
-        let variants = run.clients.simulation.sent().since(&sent_before);
-        let usage = MachineUsage::read(&*run.clients.simulation);
-        let looks = run.looks.take().unwrap_or_default();
-        run.clients.drain()?;
-        let spreading = std::mem::take(&mut run.spreading);
+        let mut clients = VirtualClients::start(&*self.job.protocol, &spec, self.job.plan.payload_bytes)?;
+        let mut load =
+            VirtualClosedLoop::start(&mut clients, self.clients, spreads.then_some(SPREAD_TIMEOUT));
+        load.warm_up(self.plan.warm_up_commits.max(1))?;
+        let (before, heap_before) = snapshot(load.clients);
+        let sent_before = load.clients.simulation.sent();
+        let usage_before = MachineUsage::read(&*load.clients.simulation);
+        let window = load.measure(self.plan.closed_loop_requests(self.clients))?;
+        let (after, heap_after) = snapshot(load.clients);
+        let variants = load.clients.simulation.sent().since(&sent_before);
+        let usage = MachineUsage::read(&*load.clients.simulation);
+        let counted = load.finish(window)?;
         let catches_up = !self.plan.recovery && descriptor.order == Order::Total;
-        let caught_up_ns = catches_up.then(|| run.catch_up()).flatten();
-        let recovery_ns = if recovers && !spreads { Some(run.recover()?) } else { None };
-        let churn = if recovers && spreads { Some(run.churn(self.replicas)?) } else { None };
+        let caught_up_ns = catches_up.then(|| catch_up(&mut clients)).flatten();
+        let recovery_ns = if recovers && !spreads { Some(recover(&mut clients)?) } else { None };
+        let churn = if recovers && spreads { Some(clients.churn(self.replicas)?) } else { None };
         let record = ExactRecord {
-            latencies: &latencies,
+            latencies: &counted.latencies,
             before: &before,
             after: &after,
-            virtual_ns: ended.0 - started.0,
+            virtual_ns: counted.duration_ns,
             recovery_ns,
             heap: heap_after.zip(heap_before).map(|(after, before)| after - before),
             floors: (descriptor.floors)(self.replicas),
@@ -154,10 +139,7 @@ impl Combination<'_> {
         let links = LinkTimes::of_spec(&spec, &record.floors, after.leader);
         let mut metrics = match spreads {
             // The cost of updates that did not reach every replica is divided among those that did.
-            true => exact_metrics(&record)
-                .into_iter()
-                .chain(dissemination_metrics(&spreading, &record, churn))
-                .collect(),
+            true => exact_metrics(&record).into_iter().chain(dissemination_metrics(&record, churn)).collect(),
             // Reads that bypass the log are never proposed, but still share the costs.
             false if reads_bypass_log(&descriptor, &spec.settings) => {
                 let mut metrics = exact_metrics(&record);
@@ -166,9 +148,9 @@ impl Combination<'_> {
             }
             false => closed_loop_metrics(&record),
         };
-        metrics.extend(usage.metrics_since(&usage_before, &self.job.plan, latencies.count()));
+        metrics.extend(usage.metrics_since(&usage_before, &self.job.plan, counted.counts().answered));
         metrics.extend(caught_up_ns.map(|ns| Metric::exact(metric::CAUGHT_UP_NS, ns as f64)));
-        let mut safety = run.clients.check()?;
+        let mut safety = clients.check()?;
         let is_smallest = self.plan.replicas.iter().all(|&size| size >= self.replicas);
         if is_smallest {
             metrics.extend(message_variant_metrics(&variants, &record, &metrics));
@@ -186,118 +168,42 @@ impl Combination<'_> {
             replicas: self.replicas,
             clients: self.clients,
             offered_per_s: None,
-            commits: latencies.count(),
+            commits: counted.counts().answered,
             metrics,
-            conduct: Some(conduct((&before, &after), &looks, spec.timing, links)),
+            conduct: Some(conduct((&before, &after), &counted.looks, spec.timing, links)),
         };
-        Ok((cell, safety, run.clients.simulation.events()))
+        Ok((cell, safety, clients.simulation.events()))
     }
 }
 
-/// A closed loop on one simulation.
-pub(crate) struct VirtualClosedLoop {
-    pub(crate) clients: VirtualClients,
-    /// The clients' timeout, or `None` to wait indefinitely.
-    timeout: Option<Duration>,
-    /// The spread of commands that must reach every replica.
-    spreading: Dissemination,
-    /// The observations of the cluster while commands are counted, and `None` before and after.
-    looks: Option<LagSums>,
-    /// The first request after the warm-up.
-    first_counted: CommandId,
+fn snapshot(clients: &VirtualClients) -> (Observation, Option<ThreadHeapCounts>) {
+    (clients.simulation.observe(), clients.heap())
 }
 
-impl VirtualClosedLoop {
-    pub(crate) fn send(&mut self, at: Time) {
-        self.clients.send(at, self.timeout.map_or(NEVER, |timeout| at + timeout));
-    }
-
-    /// Ends `commits` commands with `clients` in flight, and keeps up the load until the requests that were sent
-    /// meanwhile have ended too. They have waited for the cluster's start, or behind others that did.
-    fn warm_up(&mut self, clients: usize, commits: u64) -> Result<(), RunError> {
-        (0..clients).for_each(|_| self.send(self.clients.now()));
-        let mut ended = 0;
-        let mut open = clients;
-        while ended + self.spreading.late() < commits {
-            self.first_counted = CommandId(self.clients.submitted());
-            let answers = self.replace_answered()?;
-            answers.iter().for_each(|answered| self.spreading.record(answered));
-            ended += answers.iter().filter(|answered| answered.outcome.is_ok()).count() as u64;
-            open = clients.saturating_sub(answers.len());
+/// Returns the time until all replicas have caught up with each other, or `None` if one does not.
+fn catch_up(clients: &mut VirtualClients) -> Option<u64> {
+    let began = clients.now();
+    while !is_settled(&clients.simulation.observe(), 0) {
+        let now = clients.now();
+        if now >= began + CATCH_UP_TIMEOUT {
+            return None;
         }
-        let mut awaited = 0;
-        while open > 0 && awaited < MAX_ANSWERS_AFTER_WARM_UP * clients {
-            let answers = self.replace_answered()?;
-            let of_warm_up = answers.iter().filter(|answered| answered.id < self.first_counted);
-            open = open.saturating_sub(of_warm_up.count());
-            awaited += answers.len();
-        }
-        Ok(())
+        clients.simulation.run_until(now + CATCH_UP_POLL_INTERVAL);
     }
+    Some(clients.now().0 - began.0)
+}
 
-    /// Waits for the next answers, and sends a new request for each.
-    fn replace_answered(&mut self) -> Result<Vec<Answered>, RunError> {
-        let answers = self.clients.wait()?;
-        answers.iter().for_each(|answered| self.send(answered.answered));
-        Ok(answers)
-    }
-
-    /// Commits `commits` commands that were sent after the warm-up. The last commands stay in flight.
-    fn commit(&mut self, commits: u64) -> Result<Latencies, RunError> {
-        let mut latencies = Latencies::default();
-        let before = self.spreading.late();
-        let look_every = (commits / OBSERVATIONS).max(1);
-        let mut next_look = look_every;
-        while latencies.count() + self.spreading.late() - before < commits {
-            if latencies.count() >= next_look {
-                next_look = latencies.count() + look_every;
-                let observed = self.clients.simulation.observe();
-                self.looks.iter_mut().for_each(|looks| looks.take(&observed));
-            }
-            for answered in self.replace_answered()? {
-                if answered.id < self.first_counted {
-                    continue;
-                }
-                self.spreading.record(&answered);
-                if answered.outcome.is_ok() {
-                    latencies.record(&answered);
-                    if self.clients.is_write(answered.id) {
-                        latencies.record_write(&answered);
-                    }
-                }
-            }
-        }
-        Ok(latencies)
-    }
-
-    fn snapshot(&self) -> (Observation, Time, Option<ThreadHeapCounts>) {
-        (self.clients.simulation.observe(), self.clients.now(), self.clients.heap())
-    }
-
-    /// Returns the time until all replicas have caught up with each other, or `None` if one does not.
-    fn catch_up(&mut self) -> Option<u64> {
-        let began = self.clients.now();
-        while !is_settled(&self.clients.simulation.observe(), 0) {
-            let now = self.clients.now();
-            if now >= began + CATCH_UP_TIMEOUT {
-                return None;
-            }
-            self.clients.simulation.run_until(now + CATCH_UP_POLL_INTERVAL);
-        }
-        Some(self.clients.now().0 - began.0)
-    }
-
-    /// Crashes the leader, or without a leader the replica that would get the next command. Returns the time until a
-    /// command sent at that moment is committed.
-    fn recover(&mut self) -> Result<u64, RunError> {
-        // Look up the leader now, not at the end of the counting, because leadership may rotate.
-        let (now, crashed, _) = self.snapshot();
-        let turn = ClientRule::home(CommandId(self.clients.submitted()), now.replicas.len());
-        let leader = now.leader.or(self.clients.has_registers().then_some(turn));
-        let Some(leader) = leader else { return Err(RunError::NoLeader(Default::default())) };
-        self.clients.simulation.inject(Fault::Crash(leader))?;
-        self.send(crashed);
-        self.clients.drain()?;
-        Ok(self.clients.now().0 - crashed.0)
-    }
+/// Crashes the leader, or without a leader the replica that would get the next command. Returns the time until a
+/// command sent at that moment is committed.
+fn recover(clients: &mut VirtualClients) -> Result<u64, RunError> {
+    // Look up the leader now, not at the end of the counting, because leadership may rotate.
+    let now = clients.simulation.observe();
+    let crashed = clients.now();
+    let turn = ClientRule::home(CommandId(clients.submitted()), now.replicas.len());
+    let leader = now.leader.or(clients.has_registers().then_some(turn));
+    let Some(leader) = leader else { return Err(RunError::NoLeader(Default::default())) };
+    clients.simulation.inject(Fault::Crash(leader))?;
+    clients.send(crashed, NEVER);
+    clients.drain()?;
+    Ok(clients.now().0 - crashed.0)
 }

@@ -1,7 +1,6 @@
 //! Open loops in virtual time at every offered rate of an exact plan, each on its own cluster.
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::metric;
 use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
@@ -10,7 +9,8 @@ use consensus_bench_load::progress::Progress;
 use protocol_core::{Order, SimulationSpec};
 
 use super::super::RunError;
-use super::cluster::{VirtualCluster, VirtualOpenLoop};
+use super::cluster::VirtualCluster;
+use super::open_loop::VirtualOpenLoop;
 use super::usage::MachineUsage;
 use crate::job::Job;
 use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, remove_floor_ratios};
@@ -58,7 +58,7 @@ pub(crate) fn run(
                     latencies: &record.latencies,
                     before: &before,
                     after: &after,
-                    virtual_ns: (record.seconds * 1e9) as u64,
+                    virtual_ns: record.duration_ns,
                     recovery_ns: None,
                     heap: None,
                     floors,
@@ -67,19 +67,15 @@ pub(crate) fn run(
                 if reads_bypass_log(&job.protocol.descriptor(), &spec.settings) {
                     remove_floor_ratios(&mut metrics);
                 }
-                // Count only commands acknowledged before the load's end, whereas a closed loop counts all its commits.
-                if let Some(rate) = metrics.iter_mut().find(|metric| metric.key == metric::THROUGHPUT_PER_S) {
-                    rate.value = record.throughput_per_s();
-                }
                 let usage = MachineUsage::read(cluster.simulation());
-                metrics.extend(usage.metrics_since(&usage_before, &job.plan, record.latencies.count()));
+                metrics.extend(usage.metrics_since(&usage_before, &job.plan, record.counts().answered));
                 found.events += cluster.events();
                 found.cells.push(ExactCell {
                     topology: topology.clone(),
                     replicas,
                     clients: 0,
                     offered_per_s: Some(rate_per_s),
-                    commits: record.latencies.count(),
+                    commits: record.counts().answered,
                     metrics,
                     conduct: Some(conduct((&before, &after), &record.looks, spec.timing, links)),
                 });

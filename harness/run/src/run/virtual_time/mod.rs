@@ -2,21 +2,26 @@
 
 pub(crate) mod churn;
 mod clients;
+mod closed_loop;
 mod cluster;
 mod counted;
 pub(crate) mod exact;
 mod exact_open;
 pub(crate) mod flushes;
 pub(crate) mod meter;
+mod open_loop;
 mod reads;
+mod record;
 pub(crate) mod simulated;
 mod stoppable;
 pub(crate) mod timed;
 mod usage;
 
 pub(crate) use clients::VirtualClients;
-pub use cluster::{VirtualCluster, VirtualOpenLoop, VirtualRecord};
+pub use cluster::VirtualCluster;
 pub use counted::{COUNTED_FUNCTION, CountedCommits, CountedHeap, count_commits};
+pub use open_loop::VirtualOpenLoop;
+pub use record::VirtualRecord;
 pub use simulated::spec as simulation_spec;
 pub(crate) use stoppable::try_launch;
 pub use stoppable::{StopReason, isolated, simulate, stoppable, time_limit, uninterrupted};

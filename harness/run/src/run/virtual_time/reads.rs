@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{Metric, Safety};
+use consensus_bench_load::ledger::{ExactTimes, Times};
 use protocol_core::{Change, Fault, MessageKind, ReplicaId, Settings, SimulationSpec, Time};
 
 use super::super::RunError;
@@ -11,7 +12,6 @@ use super::clients::VirtualClients;
 use super::simulated::NEVER;
 use crate::control::can_move_leader;
 use crate::job::Job;
-use crate::measure::Latencies;
 use crate::reading::{ReadMode, read_modes};
 
 /// The number of warm-up requests, and the number of measured reads.
@@ -116,10 +116,13 @@ fn measure_reads(job: &Job, spec: &SimulationSpec, way: &ReadMode) -> Result<Rea
     let started = clients.now();
     let before = sent(&clients);
     let heap_before = clients.heap();
-    let mut latencies = Latencies::default();
+    let mut latencies = ExactTimes::default();
     for _ in 0..READS {
         clients.send_read(clients.now(), NEVER);
-        clients.wait()?.iter().for_each(|answered| latencies.record(answered));
+        clients
+            .wait()?
+            .iter()
+            .for_each(|answered| latencies.add_time(answered.decided.0 - answered.taken_up.0));
     }
     let ended = clients.now();
     let after = sent(&clients);
@@ -129,7 +132,7 @@ fn measure_reads(job: &Job, spec: &SimulationSpec, way: &ReadMode) -> Result<Rea
     let idle = sent(&clients) - after;
     Ok(ReadCosts {
         messages: (after - before).saturating_sub(idle) as f64 / READS as f64,
-        latency_ns: latencies.at_leader(0.5),
+        latency_ns: latencies.quantile(0.5),
         allocations: heap.map(|heap| heap.allocations as f64 / READS as f64),
         safety: clients.check()?,
     })

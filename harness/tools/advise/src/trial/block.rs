@@ -10,7 +10,6 @@ use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, req
 use consensus_bench_run::job::Job;
 use consensus_bench_run::measure::disturbances;
 use consensus_bench_run::run::RunError;
-use consensus_bench_stats::nearest_rank;
 
 use super::Sample;
 
@@ -36,15 +35,14 @@ pub(super) fn sample_closed_loop(
     let shape = warm_up.sized_to(&closed, length, MIN_COMMANDS_PER_CLIENT)?;
     let block = measure_closed(&closed, BlockShape { with_latencies: true, ..shape })?;
     require_safe(&closed.check()?)?;
-    let at = |quantile| nearest_rank(&block.latencies_ns, quantile).map_or(f64::NAN, |ns| ns as f64);
+    let summary = block.summary();
     let run_delay = block.run_delay.map(|ratio| Metric::measured(metric::RUN_DELAY_RATIO, ratio, None, 1));
     Ok(Sample {
         throughput_per_s: block.throughput_per_s(),
-        response_ns_p50: at(0.5),
-        response_ns_p99: at(0.99),
+        response_ns_p50: summary.p50_ns,
+        response_ns_p99: summary.p99_ns,
         cpu_ns_per_commit: block.cpu_ns_per_commit(),
-        // A closed loop ends only when every command was acknowledged.
-        success: 1.0,
+        success: summary.success,
         disturbed: disturbances(run_delay.as_slice()),
     })
 }

@@ -133,7 +133,7 @@ impl Trial {
         };
         let rate = match &work {
             Work::Exact(plan) => plan.rates_per_s.first().copied(),
-            _ => scenario.measured_phase().map(|index| scenario.phases[index].rate_per_s),
+            _ => scenario.measured_rate_per_s(),
         };
         let closed = LoadKind::Closed { clients: clients.unwrap_or(scenario.clients).max(1) };
         let load = match rate {

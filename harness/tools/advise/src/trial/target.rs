@@ -3,6 +3,7 @@
 use std::fmt::{Display, Formatter};
 use std::str::FromStr;
 
+use consensus_bench_load::ledger::MIN_SUCCESS_FOR_P99;
 use thiserror::Error;
 
 use super::Sample;
@@ -24,7 +25,7 @@ pub struct TargetError {
 impl P99Target {
     /// Returns whether a block meets the latency target.
     pub fn holds(&self, sample: &Sample) -> bool {
-        sample.response_ns_p99 < self.below_ns
+        sample.response_ns_p99 < self.below_ns && sample.success >= MIN_SUCCESS_FOR_P99
     }
 }
 

@@ -4,7 +4,6 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop, simulation_spec};
-use consensus_bench_stats::nearest_rank;
 use protocol_core::{Costs, SimulationSpec};
 
 use super::{LoadKind, Sample, Trial};
@@ -21,49 +20,41 @@ fn measure_on_this_thread(trial: &Trial, job: &Job, seed: u64) -> Result<Sample,
     let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
     cluster.closed(1, plan.warm_up_commits.max(1))?;
     let before = cluster.observe();
-    let (record, sent) = match trial.load {
+    let sent_before = cluster.sent();
+    let record = match trial.load {
         LoadKind::Closed { clients } => {
             // Fill the pipeline first: the steady state begins only when every client has a request in flight.
             cluster.closed(clients, clients as u64)?;
-            let record = cluster.closed(clients, plan.commits)?;
-            let commits = record.in_time;
-            (record, commits)
+            cluster.closed(clients, plan.closed_loop_requests(clients))?
         }
-        LoadKind::Open { rate_per_s } => {
-            let record = cluster.open(&VirtualOpenLoop {
-                arrivals: job.plan.arrivals,
-                rate_per_s,
-                duration_s: plan.commits as f64 / rate_per_s,
-                timeout: job.plan.timeout(),
-                seed,
-                lateness: trial.costs.as_ref().and_then(|costs| costs.generator_lateness()),
-            });
-            let sent = record.response_ns.len() as u64;
-            (record, sent)
-        }
+        LoadKind::Open { rate_per_s } => cluster.open(&VirtualOpenLoop {
+            arrivals: job.plan.arrivals,
+            rate_per_s,
+            duration_s: plan.commits as f64 / rate_per_s,
+            timeout: job.plan.timeout(),
+            seed,
+            lateness: trial.costs.as_ref().and_then(|costs| costs.generator_lateness()),
+        }),
     };
     let after = cluster.observe();
     let safety = cluster.check();
     if !safety.violations.is_empty() {
         return Err(RunError::Unsafe(safety.violations.join("; ")));
     }
-    let commits = record.latencies.count();
+    let commits = cluster.sent() - sent_before - record.counts().unanswered();
     let deliveries = |observed: &protocol_core::Observation| {
         observed.replicas.iter().map(|replica| replica.delivered).sum::<u64>()
     };
     let spent = after.total() - before.total();
     let work =
         FittedCell::default().with_work(&spent, deliveries(&after) - deliveries(&before), commits.max(1));
-    let [p50, p99] = [0.5, 0.99].map(|quantile| match trial.load {
-        LoadKind::Closed { .. } => record.latencies.at_client(quantile),
-        LoadKind::Open { .. } => nearest_rank(&record.response_ns, quantile).map_or(f64::NAN, |ns| ns as f64),
-    });
+    let summary = record.summary();
     Ok(Sample {
-        throughput_per_s: record.throughput_per_s(),
-        response_ns_p50: p50,
-        response_ns_p99: p99,
+        throughput_per_s: summary.rate_per_s,
+        response_ns_p50: summary.p50_ns,
+        response_ns_p99: summary.p99_ns,
         cpu_ns_per_commit: Some(work.cost_ns(&WorkCosts::from(spec.costs))).filter(|&ns| ns > 0.0),
-        success: commits as f64 / sent.max(1) as f64,
+        success: summary.success,
         disturbed: Vec::new(),
     })
 }

@@ -67,7 +67,6 @@ impl WriteReceipt {
 
 /// Returns the encoded response-time histogram of the measured phase, if there is one.
 fn histogram(row: &Row, folder: Option<&Path>) -> Option<String> {
-    let file = row.phases.get(row.plan.measured_phase()?)?.histograms.get(TAGS[0])?;
-    let read = read_encoded(&folder.unwrap_or(Path::new("")).join(file), TAGS[0]);
+    let read = read_encoded(row, folder.unwrap_or(Path::new("")), TAGS[0]);
     read.inspect_err(|error| note!("a histogram is left out: {error}")).ok()?
 }

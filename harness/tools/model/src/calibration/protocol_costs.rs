@@ -207,7 +207,7 @@ fn measure_resume(
         ..SimulationSpec::uniform(replicas, Duration::ZERO, 1)
     };
     let mut cluster = VirtualCluster::start(&*registration.protocol, &spec, scenario.payload_bytes)?;
-    let awake_ns = 1e9 / cluster.closed(1, AWAKE_COMMITS)?.throughput_per_s();
+    let awake_ns = 1e9 / cluster.closed(1, AWAKE_COMMITS)?.summary().rate_per_s;
     Ok((slept_ns - awake_ns).max(0.0))
 }
 

@@ -10,12 +10,13 @@ use consensus_bench_data::plan::{Deployment, Plan, Work};
 use consensus_bench_data::results::Estimate;
 use consensus_bench_data::scenario::{Arrivals, ExactPlan, StorageConfig};
 use consensus_bench_data::topology;
+use consensus_bench_load::ledger::Times;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
-use consensus_bench_stats::{jackknife_plus, median, nearest_rank};
+use consensus_bench_stats::{jackknife_plus, median};
 use protocol_core::{Costs, Observation, Settings, SimulationSpec, Situation, Timing};
 
 use super::cells::{MeasuredCell, ModelledLoad, Surroundings, falls_behind};
@@ -197,11 +198,11 @@ impl<'a> Simulator<'a> {
         let simulated = match setting.load.into() {
             LoadKind::Closed { clients } => {
                 let commits = (clients as u64 * COMMITS_PER_CLIENT).max(MIN_COMMITS);
-                let record = cluster.closed(clients, commits)?;
+                let summary = cluster.closed(clients, commits)?.summary();
                 SimulationResult {
-                    throughput_per_s: record.throughput_per_s(),
-                    drained_per_s: record.throughput_per_s(),
-                    quantiles_ns: (record.latencies.at_client(0.5), record.latencies.at_client(0.99)),
+                    throughput_per_s: summary.rate_per_s,
+                    drained_per_s: summary.rate_per_s,
+                    quantiles_ns: (summary.p50_ns, summary.p99_ns),
                     keeps_up: Some(true),
                     work: work_per_commit(&before, &cluster.observe(), cluster.sent() - sent),
                 }
@@ -215,16 +216,16 @@ impl<'a> Simulator<'a> {
                     seed: SEED,
                     lateness: None,
                 });
-                let at = |quantile| nearest_rank(&record.response_ns, quantile).unwrap_or(0) as f64;
-                let achieved_per_s = record.throughput_per_s();
-                let behind = falls_behind(rate_per_s, achieved_per_s, at(0.5), record.seconds);
+                let at = |quantile| record.latencies.requests.response.quantile(quantile).max(0.0);
+                let achieved_per_s = record.summary().rate_per_s;
+                let behind = falls_behind(rate_per_s, achieved_per_s, at(0.5), duration_s);
                 SimulationResult {
                     // The throughput of a cluster that keeps up equals the offered rate.
                     throughput_per_s: if behind == Some(false) { rate_per_s } else { achieved_per_s },
                     quantiles_ns: (at(0.5), at(0.99)),
                     keeps_up: behind.map(|behind| !behind),
-                    drained_per_s: record.latencies.count() as f64 / (record.seconds + at(1.0) / 1e9),
-                    work: work_per_commit(&before, &cluster.observe(), record.latencies.count()),
+                    drained_per_s: record.counts().answered as f64 / (duration_s + at(1.0) / 1e9),
+                    work: work_per_commit(&before, &cluster.observe(), record.counts().answered),
                 }
             }
         };

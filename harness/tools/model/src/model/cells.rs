@@ -266,7 +266,10 @@ fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Me
         throughput_per_s,
         noise: None,
         p50_ns,
-        p99_ns: value(metric::CLIENT_LATENCY_NS_P99),
+        p99_ns: cell
+            .number(metric::CLIENT_LATENCY_NS_P99)
+            .filter(|p99| p99.kind.is_value())
+            .map(|p99| p99.metric.value),
         saturated,
         scenario: scenario.into(),
     })
@@ -300,19 +303,17 @@ fn cells_from_curve(row: &Row) -> impl Iterator<Item = MeasuredCell> {
     })
 }
 
-/// Returns a cell for the measured phase, if its rate is constant.
+/// Returns a cell for the measured phases, if they have one constant rate.
 fn cells_from_phase(row: &Row) -> impl Iterator<Item = MeasuredCell> {
-    let phase = row.plan.measured_phase().map(|index| &row.plan.phases[index]);
-    let constant = phase.filter(|phase| phase.ramp.is_none());
     let value = |key: &Key| row.metric(key).map(|metric| metric.value);
-    let cell = constant.and_then(|phase| {
+    let cell = row.plan.constant_rate_per_s().and_then(|rate_per_s| {
         if value(metric::ACHIEVED_OVER_OFFERED).is_some_and(|achieved| achieved < ACHIEVED_AT_LEAST) {
             return None;
         }
         Some(MeasuredCell {
             replicas: row.plan.replicas,
-            load: ModelledLoad::Rate(phase.rate_per_s),
-            saturated: value(metric::THROUGHPUT_PER_S)? < MIN_ACHIEVED_SHARE * phase.rate_per_s,
+            load: ModelledLoad::Rate(rate_per_s),
+            saturated: value(metric::THROUGHPUT_PER_S)? < MIN_ACHIEVED_SHARE * rate_per_s,
             throughput_per_s: value(metric::THROUGHPUT_PER_S)?,
             noise: None,
             p50_ns: Some(value(metric::RESPONSE_NS_P50)?),

@@ -6,7 +6,7 @@ use consensus_bench_data::scenario::{Arrivals, StorageConfig};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop};
 use consensus_bench_run::suite::Registration;
-use consensus_bench_stats::{Spread, median, nearest_rank};
+use consensus_bench_stats::{Spread, median};
 use protocol_core::{Settings, SharedCores, SimulationSpec};
 
 use super::real::Block;
@@ -76,20 +76,19 @@ pub(super) fn run(
     match load.loop_kind() {
         LoadKind::Open { rate_per_s } if !load.has_crash() => {
             let mut cluster = start(1)?;
-            let record = cluster.open(&open(rate_per_s, REQUESTS / rate_per_s, 1));
+            let summary = cluster.open(&open(rate_per_s, REQUESTS / rate_per_s, 1)).summary();
             check_safety(&mut cluster)?;
-            let at = |quantile| nearest_rank(&record.response_ns, quantile).unwrap_or(0) as f64;
-            Ok(vec![(ComparedQuantity::P50, at(0.5)), (ComparedQuantity::P99, at(0.99))])
+            Ok(vec![(ComparedQuantity::P50, summary.p50_ns), (ComparedQuantity::P99, summary.p99_ns)])
         }
         LoadKind::Closed { clients } => {
             let mut cluster = start(1)?;
             let commits = (clients as u64 * COMMITS_PER_CLIENT).max(MIN_COMMITS);
-            let record = cluster.closed(clients, commits)?;
+            let rate_per_s = cluster.closed(clients, commits)?.summary().rate_per_s;
             check_safety(&mut cluster)?;
-            let throughput = (ComparedQuantity::Throughput, record.throughput_per_s());
+            let throughput = (ComparedQuantity::Throughput, rate_per_s);
             // In memory and over perfect links some replica is always busy, so elapsed time equals CPU time.
             let busy = load.delay_ms == 0.0 && load.storage == StorageConfig::Memory;
-            let per_cpu_second = busy.then_some((ComparedQuantity::PerCpuSecond, record.throughput_per_s()));
+            let per_cpu_second = busy.then_some((ComparedQuantity::PerCpuSecond, rate_per_s));
             Ok(std::iter::once(throughput).chain(per_cpu_second).collect())
         }
         LoadKind::Open { rate_per_s } => {

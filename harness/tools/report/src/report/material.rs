@@ -241,9 +241,7 @@ impl Material {
 
     fn read_percentiles(&mut self, run: usize, folder: &Path) {
         for result in self.runs[run].rows.iter().filter(|result| shows_numbers(result)) {
-            let phase = result.plan.measured_phase().and_then(|index| result.phases.get(index));
-            let Some(file) = phase.and_then(|phase| phase.histograms.get("response")) else { continue };
-            match histogram_log::read(&folder.join(file), "response") {
+            match histogram_log::read_measured(result, folder, "response") {
                 Ok(Some(times)) if !times.is_empty() => self.percentiles.push(Percentiles {
                     scenario: result.plan.name.clone(),
                     row: result.row_name(),
@@ -252,17 +250,15 @@ impl Material {
                 Ok(_) => {}
                 Err(error) => self.not_read.push(error.to_string()),
             }
-            let tags = phase.into_iter().flat_map(|phase| phase.histograms.keys());
+            let tags = result.measured_phases().take(1).flat_map(|phase| phase.histograms.keys());
             for tag in tags.filter(|tag| tag.contains(OF)) {
-                if let Ok(Some(times)) = histogram_log::read(&folder.join(file), tag) {
+                if let Ok(Some(times)) = histogram_log::read_measured(result, folder, tag) {
                     let generator = tag.split_once(OF).map_or("", |(_, name)| name);
                     let row = format!("{}{}", generator_prefix(&result.row_name()), generator);
                     self.percentiles.push(Percentiles { scenario: result.plan.name.clone(), row, times });
                 }
             }
-            if phase.is_some_and(|phase| phase.histograms.contains_key(MACHINE_TAG))
-                && let Ok(Some(delays)) = histogram_log::read(&folder.join(file), MACHINE_TAG)
-            {
+            if let Ok(Some(delays)) = histogram_log::read_measured(result, folder, MACHINE_TAG) {
                 add_machine_times(&mut self.percentiles, &result.plan.name, delays);
             }
         }

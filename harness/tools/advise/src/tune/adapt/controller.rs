@@ -56,6 +56,8 @@ pub(super) struct Controller {
     costs: BTreeMap<usize, f64>,
     /// The number of misses of each rung under that rate.
     misses: BTreeMap<usize, usize>,
+    /// The wait of the oldest open request at the end of the previous interval.
+    backlog_ns: f64,
 }
 
 impl Controller {
@@ -71,6 +73,7 @@ impl Controller {
             seen: BTreeMap::new(),
             costs: BTreeMap::new(),
             misses: BTreeMap::new(),
+            backlog_ns: 0.0,
         }
     }
 
@@ -83,8 +86,10 @@ impl Controller {
             self.misses.clear();
             self.stayed = 0;
         }
-        // An interval without requests says nothing.
-        if step.interval.response_ns_p99.is_nan() {
+        let inherited_ns = std::mem::replace(&mut self.backlog_ns, step.backlog_ns);
+        let is_catching_up = inherited_ns > self.target_ns && is_clearly_below(step.backlog_ns, inherited_ns);
+        // An interval without requests says nothing, and neither does a miss behind the backlog of an earlier value.
+        if step.interval.response_ns_p99.is_nan() || is_catching_up && !step.interval.holds(self.target_ns) {
             return self.ladder[self.rung];
         }
         if step.interval.holds(self.target_ns) {
@@ -200,9 +205,11 @@ mod tests {
                 throughput_per_s: if ns < 1e3 { rate_per_s } else { 0.0 },
                 response_ns_p50: ns,
                 response_ns_p99: ns,
+                success: 1.0,
             };
             let spent = Counters { syncs: (1e3 * cost(value)) as u64, ..Counters::default() };
-            value = controller.update(&LiveStep { interval, rate_per_s, commits: 1e3, spent });
+            value =
+                controller.update(&LiveStep { interval, rate_per_s, commits: 1e3, spent, backlog_ns: 0.0 });
             interval.value
         };
         rates.iter().enumerate().map(next).collect()
@@ -229,6 +236,31 @@ mod tests {
                 assert_eq!(values[12..], [least; 8], "{start}: {values:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_value_is_kept_while_it_works_off_the_backlog_of_another() {
+        let mut controller =
+            Controller::new((0..25).map(f64::from).collect(), 24.0, TARGET_NS, Cost::FlushesPerCommit);
+        let mut after = |backlog_ns: f64| {
+            let interval = LiveInterval {
+                from_s: 0.0,
+                value: 0.0,
+                throughput_per_s: 1.0,
+                response_ns_p50: 900.0,
+                response_ns_p99: 900.0,
+                success: 1.0,
+            };
+            controller.update(&LiveStep {
+                interval,
+                rate_per_s: 1.0,
+                commits: 1.0,
+                spent: Counters::default(),
+                backlog_ns,
+            })
+        };
+        let [second, shrinking, nearly_gone, growing] = [900.0, 600.0, 300.0, 500.0].map(&mut after);
+        assert!(second < 24.0 && [shrinking, nearly_gone] == [second; 2] && growing != second);
     }
 
     #[test]

@@ -84,11 +84,9 @@ fn ramp_views(rows: &Rows) -> Vec<View> {
 
 /// Returns a mark for each rate of a row's ramp, with the median of its intervals.
 fn ramp_points(row: &Row, of: IntervalGetter) -> Vec<ChartPoint> {
-    let Some(phase) = row.plan.measured_phase().and_then(|index| row.phases.get(index)) else {
-        return Vec::new();
-    };
+    let intervals: Vec<Interval> = row.measured_intervals().copied().collect();
     let point = |step: &[Interval]| {
-        let answered = step.iter().filter(|one| one.succeeded + one.failed > 0);
+        let answered = step.iter().filter(|one| one.answered.unwrap_or(one.succeeded) + one.failed > 0);
         let value = median(&mut answered.map(|one| of(one) as f64).collect::<Vec<_>>())?;
         let sum = |of: IntervalGetter| step.iter().map(of).sum::<u64>() as f64;
         let note = if sum(|one| one.succeeded) < row.plan.target.success * sum(|one| one.sent) {
@@ -105,7 +103,7 @@ fn ramp_points(row: &Row, of: IntervalGetter) -> Vec<ChartPoint> {
         })
     };
     // A ramp may return to an earlier rate.
-    let mut intervals = phase.intervals.clone();
+    let mut intervals = intervals.clone();
     intervals.sort_by(|a, b| a.offered_per_s.total_cmp(&b.offered_per_s));
     intervals.chunk_by(|a, b| a.offered_per_s == b.offered_per_s).filter_map(point).collect()
 }

@@ -9,7 +9,8 @@ use consensus_bench_data::summary::{OUTAGE, fixed_commands, is_durable, was_cut_
 use consensus_bench_profile::{Owner, ProfiledBuild};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    Table, distinct, had_no_leader, note_on_power_failures, read_notes, shows_numbers, sustained_text,
+    Table, distinct, had_no_leader, note_on_power_failures, offered_rates, read_notes, shows_numbers,
+    sustained_text,
 };
 
 use super::steps::next_steps;
@@ -253,9 +254,7 @@ fn describe_throughput(families: &[Family]) -> Vec<String> {
 }
 
 fn describe_others(families: &[Family]) -> Vec<String> {
-    let rate = conditions(families, Measure::P50, |row| {
-        Some(quantity::in_unit(row.plan.phases.get(row.plan.measured_phase()?)?.rate_per_s, "1/s"))
-    });
+    let rate = conditions(families, Measure::P50, |row| offered_rates(row.measured_intervals()));
     let floors: Vec<String> = [Measure::P50, Measure::P99]
         .into_iter()
         .filter_map(|measure| {

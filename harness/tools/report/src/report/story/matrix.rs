@@ -4,7 +4,7 @@ use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::{Key, Part, part_of};
 use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, verdict_of};
 use consensus_bench_data::row::Row;
-use consensus_bench_table::{Layout, distinct, quantity};
+use consensus_bench_table::{Layout, distinct, offered_rates};
 
 use super::{metric_of, shown};
 use crate::report::material::Material;
@@ -127,9 +127,9 @@ pub(super) fn headline_of(row: &Row, layout: &Layout) -> Option<(Metric, Option<
 
 /// Formats the rate of a row whose main number was measured at a constant rate.
 pub(super) fn constant_rate(row: &Row) -> Option<String> {
-    let phase = row.plan.phases.get(row.plan.measured_phase()?)?;
-    let is_constant = phase.ramp.is_none() && row.throughput.is_none() && row.breaking_point().is_none();
-    is_constant.then(|| quantity::in_unit(phase.rate_per_s, "1/s"))
+    let is_constant =
+        row.plan.measured_ramp().is_none() && row.throughput.is_none() && row.breaking_point().is_none();
+    offered_rates(row.measured_intervals()).filter(|_| is_constant)
 }
 
 /// Returns a metric of a result. If the protocol does not support the metric's cluster size, returns the same cost for

@@ -78,8 +78,8 @@ fn describe_trial_load(material: &Material, step: &Recommendation) -> String {
     let throughput = metric::THROUGHPUT_PER_S.name();
     let is_open = matches!(&step.status, Status::Verified { effect, .. } if effect.metric != throughput);
     let row = material.results().find(|row| (&row.protocol, &row.plan.name) == (protocol, scenario));
-    match row.filter(|_| is_open).and_then(|row| row.plan.phases.get(row.plan.measured_phase()?)) {
-        Some(phase) => format!("at {}", quantity::in_unit(phase.rate_per_s, "1/s")),
+    match row.filter(|_| is_open).and_then(|row| row.plan.constant_rate_per_s()) {
+        Some(rate_per_s) => format!("at {}", quantity::in_unit(rate_per_s, "1/s")),
         None => format!("in {scenario}"),
     }
 }

@@ -1,0 +1,73 @@
+//! Classifies the times of a load in which requests got no answer. Such a request counts with the time-out, so every
+//! statistic that it enters is only a lower bound.
+
+use consensus_bench_load::quantity;
+
+use super::{Number, NumberKind};
+use crate::metric;
+use crate::results::declared::{Form, Kind};
+use crate::results::key::{Key, Part};
+use crate::results::{ExactCell, Metric};
+use crate::summary::SPREAD_TIMEOUT;
+
+pub(super) const UNANSWERED: &str = "requests failed or ran into the client's time-out";
+
+/// The times in virtual time that every request of a cell enters.
+const OF_CELL: [&Key; 8] = [
+    metric::CLIENT_LATENCY_NS_MEAN,
+    metric::CLIENT_LATENCY_NS_P50,
+    metric::CLIENT_LATENCY_NS_P99,
+    metric::LEADER_LATENCY_NS_P50,
+    metric::LEADER_LATENCY_NS_P99,
+    metric::WRITE_LATENCY_NS_P50,
+    metric::SPREAD_100_NS_P50,
+    metric::SPREAD_100_NS_P99,
+];
+/// The times to reach a part of the replicas, which even a late update may have.
+const PARTIAL_SPREADS: [&Key; 6] = [
+    metric::SPREAD_50_NS_P50,
+    metric::SPREAD_50_NS_P99,
+    metric::SPREAD_90_NS_P50,
+    metric::SPREAD_90_NS_P99,
+    metric::SPREAD_99_NS_P50,
+    metric::SPREAD_99_NS_P99,
+];
+
+impl Number {
+    /// Returns the success that must be shown beside a time, as in `60 % success`, or `None` if no request failed.
+    pub fn success_text(&self) -> Option<String> {
+        let success = self.success.filter(|&success| success < 1.0 && self.kind != NumberKind::Absent)?;
+        Some(format!("{} success", quantity::share(success)))
+    }
+
+    /// Qualifies a time by the success of its requests, which `find` looks up among the metrics beside it.
+    pub(super) fn with_success<'a>(mut self, find: impl Fn(&Key) -> Option<&'a Metric>) -> Number {
+        let key = &self.metric.key;
+        let is_among = |keys: &[&Key]| keys.iter().any(|one| key.has_quantity_of(one));
+        let is_partial = is_among(&PARTIAL_SPREADS);
+        let is_of_cell = is_partial || is_among(&OF_CELL);
+        if !is_of_cell && !matches!(key.quantity().kind, Kind::Response | Kind::Service | Kind::Stage) {
+            return self;
+        }
+        let part = if matches!(key.part(), Part::Host(_)) { Part::Whole } else { key.part().clone() };
+        self.success = find(&metric::SUCCESS_RATIO.at(part)).map(|success| success.value);
+        let Some(success) = self.success.filter(|&success| success < 1.0 && self.kind.is_value()) else {
+            return self;
+        };
+        let value = self.metric.value;
+        let is_bound = match key.quantity().form {
+            _ if key.has_quantity_of(metric::RESPONSE_NS_SD) => return self.into_absent(UNANSWERED),
+            _ if is_partial => value >= SPREAD_TIMEOUT.as_nanos() as f64,
+            Form::Percentile(below) => is_of_cell && success < f64::from(below) / 1e4,
+            _ => is_among(&[metric::RESPONSE_NS_MEAN, metric::CLIENT_LATENCY_NS_MEAN]),
+        };
+        if is_bound { self.into_bound(NumberKind::AtLeast, value, UNANSWERED) } else { self }
+    }
+}
+
+impl ExactCell {
+    /// Returns the metric with this key as a classified number.
+    pub fn number(&self, key: &Key) -> Option<Number> {
+        Some(Number::of(self.metric(key)?).with_success(|key| self.metric(key)))
+    }
+}

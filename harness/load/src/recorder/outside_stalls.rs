@@ -1,0 +1,131 @@
+//! Records the response times of the requests that no machine stall affected. A stall is known only after all control
+//! threads have woken up again, so requests that have ended are buffered until then.
+
+use std::time::Duration;
+
+use hdrhistogram::Histogram;
+use serde::{Deserialize, Serialize};
+
+use super::{add_histogram, new_histogram};
+use crate::ledger::RequestEnd;
+use crate::machine::stalls::{Stalls, is_mostly_stalled};
+
+/// The number of buffered requests that are processed together, to keep the cost per request low.
+const BATCH_SIZE: usize = 512;
+
+/// The response times outside stalls in one window of time.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OutsideStalls {
+    /// The response times of the requests that no stall affected.
+    #[serde(with = "super::encoded")]
+    pub response: Histogram<u64>,
+    /// The number of requests that were excluded because a stall affected them.
+    pub left_out: u64,
+    #[serde(skip)]
+    waiting: Vec<RequestEnd>,
+}
+
+impl OutsideStalls {
+    /// Creates an empty window for requests with this timeout.
+    pub(crate) fn new(timeout: Duration) -> Self {
+        OutsideStalls {
+            response: new_histogram(timeout),
+            left_out: 0,
+            waiting: Vec::with_capacity(2 * BATCH_SIZE),
+        }
+    }
+
+    pub(super) fn add(&mut self, other: &OutsideStalls) {
+        add_histogram(&mut self.response, &other.response);
+        self.left_out += other.left_out;
+    }
+
+    pub(crate) fn record(&mut self, end: RequestEnd, stalls: &Stalls) {
+        self.waiting.push(end);
+        if self.waiting.len().is_multiple_of(BATCH_SIZE) {
+            self.classify_until(stalls, stalls.known_until_ns());
+        }
+    }
+
+    /// Classifies all remaining requests. The caller must first wait until all stalls up to their ends are known.
+    pub(crate) fn finish(&mut self, stalls: &Stalls) {
+        self.classify_until(stalls, u64::MAX);
+    }
+
+    /// Classifies the requests that ended by `known_until_ns`. The buffer is ordered by end time, so later requests are
+    /// not scanned. Their number is unbounded while a control thread gets no core.
+    fn classify_until(&mut self, stalls: &Stalls, known_until_ns: u64) {
+        let known = self.waiting.iter().take_while(|one| one.ended_ns <= known_until_ns).count();
+        let Some(first) = self.waiting[..known].iter().map(|one| one.due_ns).min() else { return };
+        let recent = stalls.ending_after(first);
+        for one in self.waiting.drain(..known) {
+            // Failures are always recorded, even during a stall, so that failing cannot improve a percentile.
+            if one.is_answered() && is_mostly_stalled(&recent, one.due_ns, one.ended_ns) {
+                self.left_out += 1;
+            } else {
+                self.response.saturating_record(one.response_ns);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol_core::SubmitError;
+
+    use super::*;
+    use crate::machine::stalls::WakeUp;
+
+    const MS: u64 = 1_000_000;
+
+    fn wake_up(due_ns: u64, now_ns: u64) -> WakeUp {
+        WakeUp { due_ns, now_ns, ..WakeUp::default() }
+    }
+
+    #[test]
+    fn requests_affected_by_a_stall_are_counted_separately() {
+        let stalls = Stalls::new(1);
+        let mut windows = [(); 2].map(|()| OutsideStalls::new(Duration::from_secs(1)));
+        for wake in 1..=50 {
+            stalls.record_wake_up(0, wake_up(wake * MS, wake * MS + 20_000));
+        }
+        let request = |from_ms: u64, took_ns: u64| RequestEnd::answered(from_ms * MS, from_ms * MS + took_ns);
+        // This request ends during a stall that the control thread has not reported yet.
+        windows[0].record(request(51, 2 * MS), &stalls);
+        windows[0].record(request(40, 50_000), &stalls);
+        // The first of these requests was slow regardless of the stall, and the second failed.
+        windows[0].record(request(40, 20 * MS), &stalls);
+        windows[0].record(RequestEnd::new(51 * MS, 51 * MS, 53 * MS, Err(SubmitError::Lost), None), &stalls);
+        windows[1].record(request(60, 70_000), &stalls);
+        stalls.record_wake_up(0, wake_up(51 * MS, 55 * MS));
+        windows.iter_mut().for_each(|window| window.finish(&stalls));
+        assert_eq!(windows.map(|window| (window.response.len(), window.left_out)), [(3, 1), (1, 0)]);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn requests_do_not_pile_up_once_the_watch_has_ended() {
+        let watch =
+            crate::machine::stall_watch::StallWatch::start(&crate::pacer::Pacer::start(), None).unwrap();
+        let stalls = watch.stalls().clone();
+        drop(watch);
+        let mut window = OutsideStalls::new(Duration::from_secs(1));
+        let next_day_ns = 86_400_000 * MS;
+        for _ in 0..10 * BATCH_SIZE {
+            window.record(RequestEnd::answered(next_day_ns, next_day_ns + 9), &stalls);
+        }
+        assert_eq!((window.waiting.len(), window.response.len()), (0, 10 * BATCH_SIZE as u64));
+    }
+
+    #[test]
+    fn buffered_requests_are_processed_before_the_window_ends() {
+        let stalls = Stalls::new(1);
+        let mut window = OutsideStalls::new(Duration::from_secs(1));
+        for request in 0..10 * BATCH_SIZE as u64 {
+            stalls.record_wake_up(0, wake_up(request * MS, request * MS + 20_000));
+            window.record(RequestEnd::answered(request * MS, request * MS + 9), &stalls);
+        }
+        assert!(window.waiting.len() <= BATCH_SIZE);
+        assert!(window.response.len() >= 9 * BATCH_SIZE as u64);
+    }
+}
