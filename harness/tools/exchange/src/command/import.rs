@@ -33,8 +33,8 @@ pub struct Import {
     /// Unit of the times in a history, if they are numbers and the name of their field has no unit
     #[arg(long, value_enum, default_value_t = TimeUnit::Ns)]
     time_unit: TimeUnit,
-    /// Initial value of the registers or counters in a history, such as 0 or nil; by default it is inferred from the responses and
-    /// shown with the verdict. For sets and queues, a list such as [1 2]; empty by default
+    /// Initial value of the objects in a history: for registers and counters a value such as 0 or nil, for sets and queues a
+    /// list such as [1 2], and for locks `held` or `free`. A history that needs one is not checked without it
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<String>,
     /// Isolation level to check, for a history with transactions

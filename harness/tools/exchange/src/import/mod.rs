@@ -115,8 +115,8 @@ pub struct Options {
     pub known: SuppliedDetails,
     /// Nanoseconds in one unit of a history's times, if they are numbers rather than dates.
     pub ns_per_time: f64,
-    /// The initial value of a history's registers, in the history's notation. By default it is inferred from the
-    /// responses. For sets and queues it is a list of elements, empty by default.
+    /// The initial value of a history's objects, in the history's notation. For sets and queues it is a list of
+    /// elements. By default they start empty.
     pub initial: Option<String>,
 }
 

@@ -134,15 +134,15 @@ fn empty_set_does_not_prevent_checking_other_sets() {
 }
 
 #[test]
-fn initial_register_value_is_inferred_or_given() {
+fn a_register_that_needs_an_initial_value_is_checked_only_with_it() {
     let late = "1 :invoke :write 0\n0 :invoke :read nil\n0 :ok :read 0\n0 :invoke :write 5\n0 :ok :write 5\n\
                 0 :invoke :read nil\n0 :ok :read 0\n1 :ok :write 0\n";
-    assert_verdict(late, Safe("safe (linearizable, assuming that initially the register held 0)"));
+    assert_verdict(late, Unchecked("unless it began as 0, so say how it began with `--initial`"));
     let with = |initial: &str| Options { initial: Some(initial.into()), ..options() };
     assert_verdict_with(&with("0"), late, Safe("safe (linearizable):"));
     assert_verdict_with(&with("nil"), late, Unsafe("not linearizable"));
     let unknown = "0 :invoke :read [x nil]\n0 :ok :read [x 77]\n0 :invoke :write [x 1]\n0 :ok :write [x 1]\n";
-    assert_verdict(unknown, Safe("assuming that initially register x held 77"));
+    assert_verdict(unknown, Unchecked("register x: its responses are wrong unless it began as 77"));
     assert_verdict_with(
         &with("0"),
         unknown,
@@ -154,14 +154,11 @@ fn initial_register_value_is_inferred_or_given() {
 #[test]
 fn a_lock_may_be_held_at_first() {
     let entries = "0 :invoke :release nil\n0 :ok :release nil\n1 :invoke :acquire nil\n1 :ok :acquire nil\n";
-    assert_verdict(
-        entries,
-        Safe("safe (linearizable, assuming that initially the lock was held; any process may release it)"),
-    );
-    assert_verdict(
-        &format!("{entries}{entries}{entries}").replacen("0 :", "2 :", 2),
-        Safe("the lock was held"),
-    );
+    let with = |initial: &str| Options { initial: Some(initial.into()), ..options() };
+    assert_verdict(entries, Unchecked("unless it began as held"));
+    assert_verdict_with(&with("held"), entries, Safe("safe (linearizable; any process may release it)"));
+    assert_verdict_with(&with("free"), entries, Unsafe("not linearizable"));
+    assert_verdict_with(&with("5"), entries, Unchecked("neither `free` nor `held`"));
     assert_verdict(
         &format!("{entries}0 :invoke :acquire nil\n0 :ok :acquire nil"),
         Unsafe("`release`, invoked in line 1"),
@@ -178,6 +175,29 @@ fn sets_and_queues_may_hold_something_at_first() {
     let queue = "0 :invoke :enqueue 1\n0 :ok :enqueue 1\n0 :invoke :drain nil\n0 :ok :drain [5 1]";
     assert_verdict(queue, Unsafe("the queue returned elements that were never enqueued: 5 (line 3)"));
     assert_verdict_with(&with("[5]"), queue, Safe("1 queue"));
+}
+
+#[test]
+fn content_from_before_the_first_addition_is_neither_safe_nor_a_violation() {
+    use super::sets_and_counters::sequence;
+
+    for (steps, content) in [
+        (["0 read [5]", "0 add 1", "0 read [1 5]"], "began as [5]"),
+        (["0 read 5", "0 add 1", "0 read 6"], "began as 5"),
+        (["0 dequeue 5", "0 enqueue 1", "0 drain [1]"], "began as [5]"),
+    ] {
+        assert_verdict(&sequence(&steps), Unchecked(content));
+    }
+    assert_verdict(&sequence(&["0 read 5", "0 add 1", "0 read 5"]), Unsafe("the counter returned 5"));
+    let lists = |last: &str| {
+        format!(
+            "0 :invoke :txn [[:r x nil]]\n0 :ok :txn [[:r x [5]]]\n0 :invoke :txn [[:append x 1]]\n\
+             0 :ok :txn [[:append x 1]]\n0 :invoke :txn [[:r x nil]]\n0 :ok :txn [[:r x {last}]]"
+        )
+    };
+    assert_verdict(&lists("[5 1]"), Unchecked("unless it had elements before the history"));
+    assert_verdict(&lists("[5]"), Unsafe("did not see"));
+    assert_verdict(&lists("[1]"), Unsafe("read 5 in x"));
 }
 
 #[test]

@@ -326,14 +326,14 @@ fn transactions_are_checked_against_the_given_isolation_level() {
 }
 
 #[test]
-fn unwritten_value_is_taken_as_the_initial_value() {
+fn an_unwritten_value_is_never_safe() {
     let lines = |last: u32| {
         format!(
             "; by hand\n0\t:invoke\t:read\tnil\n0\t:ok\t:read\t7\n1 :invoke :write 3\n1 :ok :write 3\n\n\
              0 :invoke :read nil\n0 :ok :read {last}\n"
         )
     };
-    assert!(!import_text(&lines(3)).unwrap().is_unsafe());
+    assert!(import_text(&lines(3)).unwrap().is_unchecked());
     assert!(import_text(&lines(7)).unwrap().is_unsafe());
     assert!(import_text(&lines(5)).unwrap().is_unsafe());
     // A value whose write was refused is not accepted as the initial value.

@@ -37,7 +37,7 @@ fn unknown_outcomes_explain_only_what_they_may_have_taken() {
     let with = |first, second| sequence(&["0 enqueue 1", "0 enqueue 2", first, second]);
     assert_verdict(
         &with("info 1 dequeue nil", "2 drain [2]"),
-        Safe("unknown outcomes took 1 missing element"),
+        Unchecked("1 acknowledged element never came out"),
     );
     assert_verdict(&with("info 1 dequeue nil", "2 drain []"), Unsafe("lost at least 1 of 1 (line 1), 2"));
     assert_verdict(&with("2 drain [2]", "info 1 dequeue nil"), Unsafe("lost 1 (line 1)"));
@@ -83,5 +83,5 @@ fn a_later_drain_does_not_excuse_a_loss() {
     let lost = ["0 enqueue 1", "0 enqueue 2", "0 drain [1]", "info 1 dequeue nil", "0 drain []"];
     assert_verdict(&sequence(&lost), Unsafe("the queue lost 2 (line 3)"));
     let taken = ["0 enqueue 1", "0 drain [1]", "0 enqueue 2", "info 1 dequeue nil", "0 drain []"];
-    assert_verdict(&sequence(&taken), Safe("unknown outcomes took 1 missing element"));
+    assert_verdict(&sequence(&taken), Unchecked("1 acknowledged element never came out"));
 }

@@ -2,6 +2,7 @@
 
 mod counter;
 mod elements;
+mod initial;
 mod keys;
 mod queue;
 mod register;
@@ -28,7 +29,7 @@ use super::values::{NIL, ValueId, Values};
 pub struct HistoryVerdict {
     /// The kind of object that each key was checked as, such as `register` or `set`.
     pub checked: String,
-    /// The guarantee that was checked, with any assumptions. All responses satisfy it unless there are violations.
+    /// The guarantee that was checked, with its limits. All responses satisfy it unless there are violations.
     pub promise: String,
     /// The number of successful operations.
     pub operations: u64,
@@ -137,16 +138,8 @@ pub(super) fn check_history(
         _ => values.add_text(text),
     });
     let done = operations.iter().filter(|operation| operation.is_done()).count() as u64;
-    let verdict = HistoryVerdict { operations: done, ..HistoryVerdict::default() };
-    let mut checker = HistoryChecker {
-        values,
-        initial,
-        has_compared: false,
-        read_name: "read",
-        remarks: Remarks::default(),
-        verdict,
-        findings: Vec::new(),
-    };
+    let mut checker = HistoryChecker::new(values, initial);
+    checker.verdict.operations = done;
     if done == 0 {
         checker.mark_unchecked("the answers: no operation succeeded");
     } else if operations.iter().all(|operation| operation.action == OperationKind::Transact) {
@@ -158,6 +151,18 @@ pub(super) fn check_history(
 }
 
 impl HistoryChecker {
+    fn new(values: Values, initial: Option<ValueId>) -> HistoryChecker {
+        HistoryChecker {
+            values,
+            initial,
+            has_compared: false,
+            read_name: "read",
+            remarks: Remarks::default(),
+            verdict: HistoryVerdict::default(),
+            findings: Vec::new(),
+        }
+    }
+
     /// Records that something was not checked, and why.
     fn mark_unchecked(&mut self, explanation: impl Into<String>) {
         self.verdict.undecided.push(explanation.into());
@@ -260,7 +265,7 @@ impl HistoryChecker {
                 Some(key) => format!("{} {}", object.name, self.values.format(*key)),
                 None => format!("the {}", object.name),
             };
-            (object.check)(self, &name, operations);
+            self.check_object(object, &name, operations);
         }
         if !self.has_compared && self.verdict.undecided.is_empty() {
             self.mark_unchecked(format!(

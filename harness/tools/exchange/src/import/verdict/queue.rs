@@ -2,10 +2,13 @@
 //!
 //! Like Jepsen's `total-queue`, this allows reordering and duplicates, because most queues guarantee no more, and it
 //! counts the copies of an element. It also requires that a copy comes out only after its enqueue began. A copy that
-//! never comes out is lost, unless an operation with an unknown outcome may have taken it before a drain missed it.
+//! never comes out is lost. If an operation with an unknown outcome may have taken it before a drain missed it, there is no
+//! verdict.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+
+use consensus_bench_table::quantity::counted;
 
 use super::elements::{Additions, Since, is_before};
 use super::{
@@ -71,9 +74,14 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
     let (unknown, unclear): (Vec<_>, Vec<_>) = takers.partition(|one| is_unknown_dequeue(one));
     // Each dequeue with an unknown outcome may have removed one element.
     let lost = missing.len().saturating_sub(unknown.len());
-    if lost == 0 {
-        checker.remarks.taken += missing.len();
+    if missing.is_empty() {
         return;
+    }
+    if lost == 0 {
+        return checker.mark_unchecked(format!(
+            "{name}: {} never came out, which is a loss unless that is what dequeues with unknown outcomes took",
+            counted(missing.len(), "acknowledged element")
+        ));
     }
     let drain = unclear.iter().find(|one| one.action == OperationKind::Drain);
     if let Some(taker) = drain.or(unclear.get(lost - 1)) {

@@ -67,8 +67,7 @@ pub(super) fn check_register(checker: &mut HistoryChecker, name: &str, operation
         }
     }
     if checker.initial.is_none() && initial != NIL && matches!(order, SearchOutcome::Linearizable) {
-        let assumption = format!("{name} held {}", checker.values.format(initial));
-        checker.remarks.initial.push(assumption);
+        checker.note_unknown_start(name, &checker.values.format(initial));
     }
     checker.record_outcome(name, order, operations);
 }
@@ -197,13 +196,20 @@ pub(super) fn check_lock(checker: &mut HistoryChecker, name: &str, operations: &
             timeline.operations.iter().map(|(_, acquires)| effect(*acquires)).collect();
         timeline.search(&effects, &checker.values)
     };
-    let mut order = search(0, 1);
-    if matches!(order, SearchOutcome::Violated(_)) {
+    let mut order = match checker
+        .initial
+        .filter(|initial| *initial != NIL)
+        .map(|initial| checker.values.as_text(initial))
+    {
+        None | Some(Some("free")) => search(0, 1),
+        Some(Some("held")) => search(1, 0),
+        Some(_) => {
+            return checker.mark_unchecked(format!("{name}: its initial value is neither `free` nor `held`"));
+        }
+    };
+    if checker.initial.is_none() && matches!(order, SearchOutcome::Violated(_)) {
         match search(1, 0) {
-            SearchOutcome::Linearizable => {
-                order = SearchOutcome::Linearizable;
-                checker.remarks.initial.push(format!("{name} was held"));
-            }
+            SearchOutcome::Linearizable => return checker.note_unknown_start(name, "held"),
             SearchOutcome::Undecided => order = SearchOutcome::Undecided,
             SearchOutcome::Violated(_) => {}
         }

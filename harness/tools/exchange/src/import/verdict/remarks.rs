@@ -4,22 +4,15 @@ use consensus_bench_table::quantity::counted;
 
 use super::Location;
 
-/// The maximum number of assumed initial values that a verdict lists.
-const MAX_LISTED_ASSUMPTIONS: usize = 3;
-
 /// The findings that are not violations.
 #[derive(Default)]
 pub(super) struct Remarks {
-    /// The initial values that had to be assumed to explain the responses.
-    pub(super) initial: Vec<String>,
     /// Reads that missed an acknowledged addition without showing a loss.
     pub(super) stale: Vec<Location>,
     /// The number of acknowledged additions that were too late for the last read or drain.
     pub(super) unread: usize,
     /// The number of times that a queue returned an element again.
     pub(super) duplicates: usize,
-    /// The number of missing elements that dequeues with unknown outcomes may have removed.
-    pub(super) taken: usize,
 }
 
 impl Remarks {
@@ -40,16 +33,6 @@ impl Remarks {
         }
         if self.duplicates > 0 {
             clauses.push(format!("but it returned {}", counted(self.duplicates, "duplicate")));
-        }
-        if self.taken > 0 {
-            let taken = counted(self.taken, "missing element");
-            clauses.push(format!("assuming that dequeues with unknown outcomes took {taken}"));
-        }
-        if !self.initial.is_empty() {
-            let more = self.initial.len().saturating_sub(MAX_LISTED_ASSUMPTIONS);
-            let more = (more > 0).then(|| format!("{more} more held the values that were read"));
-            let listed = self.initial.iter().take(MAX_LISTED_ASSUMPTIONS).cloned().chain(more);
-            clauses.push(format!("assuming that initially {}", listed.collect::<Vec<_>>().join(", ")));
         }
         clauses
     }

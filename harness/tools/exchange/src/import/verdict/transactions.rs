@@ -7,6 +7,7 @@ use consensus_bench_run::safety::transactions::{
     TransactionStep, check as check_all,
 };
 
+use super::initial::remove_earlier_elements;
 use super::{
     HistoryChecker, Location, NIL, Operation, OperationKind, OperationOutcome, UnexplainedResult, ValueId,
     Values,
@@ -28,10 +29,16 @@ pub(super) fn check(checker: &mut HistoryChecker, operations: &[Operation], prom
     checker.verdict.promise = format!("{}{because}", isolation_level_name(promise));
     let transactions: Result<Vec<Transaction>, String> =
         operations.iter().map(|operation| parse_transaction(operation, &checker.values)).collect();
-    let transactions = match transactions {
+    let mut transactions = match transactions {
         Ok(transactions) => transactions,
         Err(why) => return leave(checker, why),
     };
+    for key in remove_earlier_elements(&mut transactions) {
+        let key = checker.values.format(ValueId::from_number(key));
+        checker.mark_unchecked(format!(
+            "list {key}: its reads are wrong unless it had elements before the history, so record one that begins with empty lists"
+        ));
+    }
     let steps = || transactions.iter().flat_map(|transaction| &transaction.steps);
     checker.verdict.keys = steps().map(TransactionStep::key).collect::<BTreeSet<_>>().len() as u64;
     let committed =

@@ -31,11 +31,17 @@ fn compare(kind: Kind) {
             !model.holds
         } else if imported.is_unchecked() {
             unchecked += 1;
-            model.holds && model.has_gap || has_ties && said.contains("equal times")
+            // The search starts sets, counters and queues empty.
+            let has_earlier_content = !model.holds && !matches!(kind, Kind::Register | Kind::Lock);
+            model.holds && (model.has_gap || model.needs_assumption)
+                || has_earlier_content && options.initial.is_none() && said.contains("`--initial`")
+                || has_ties && said.contains("equal times")
         } else {
             safe += 1;
             let is_said = |words: &[&str]| words.iter().any(|word| said.contains(word));
-            model.holds && (has_ties || model.remarks.iter().all(|(words, is_due)| is_said(words) == *is_due))
+            model.holds
+                && !model.needs_assumption
+                && (has_ties || model.remarks.iter().all(|(words, is_due)| is_said(words) == *is_due))
         };
         assert!(agrees, "seed {seed}, initially {:?}: {model:?}, but: {said}\n{text}", options.initial);
     }

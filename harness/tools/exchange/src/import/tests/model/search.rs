@@ -10,6 +10,8 @@ pub(super) struct Judgement {
     pub(super) holds: bool,
     /// Whether the history lacks operations that would confirm the others, which justifies "not checked".
     pub(super) has_gap: bool,
+    /// Whether the statement is true only under an assumption that was not given.
+    pub(super) needs_assumption: bool,
     /// The words of remarks, with whether a safe verdict has to contain one of them.
     pub(super) remarks: Vec<(&'static [&'static str], bool)>,
 }
@@ -38,6 +40,7 @@ pub(super) fn judge(history: &History) -> Judgement {
     let both = |one: Judgement, other: Judgement| Judgement {
         holds: one.holds && other.holds,
         has_gap: one.has_gap || other.has_gap,
+        needs_assumption: one.needs_assumption || other.needs_assumption,
         remarks: one
             .remarks
             .iter()
@@ -116,7 +119,8 @@ impl Object<'_> {
         Judgement {
             holds: is_plain || self.history.initial.is_none() && others.any(|value| explains(Some(value))),
             has_gap: !self.operations.iter().any(|one| one.is_ok() && !matches!(one.call, Call::Write(_))),
-            remarks: vec![(&["assuming"], !is_plain)],
+            needs_assumption: !is_plain,
+            remarks: Vec::new(),
         }
     }
 
@@ -130,7 +134,8 @@ impl Object<'_> {
         Judgement {
             holds: if_free || if_held,
             has_gap: !self.operations.iter().any(|one| one.is_ok()),
-            remarks: vec![(&["assuming"], !if_free)],
+            needs_assumption: !if_free,
+            remarks: Vec::new(),
         }
     }
 
@@ -161,6 +166,7 @@ impl Object<'_> {
         Judgement {
             holds: explains(true),
             has_gap: is_stale || self.has_unconfirmed_additions(Call::Read),
+            needs_assumption: false,
             remarks: vec![(&["stale"], is_stale)],
         }
     }
@@ -221,6 +227,7 @@ impl Object<'_> {
         Judgement {
             holds: explains(has_finals) && strict().all(|first| strict().all(|second| fit(first, second))),
             has_gap: !has_units || is_stale || self.has_unconfirmed_additions(Call::Read),
+            needs_assumption: false,
             remarks: vec![(&["stale"], is_stale)],
         }
     }
@@ -228,17 +235,15 @@ impl Object<'_> {
     /// A queue returns only elements that were enqueued, and in the end holds no copy that was acknowledged before a
     /// drain began. Dequeues and drains with unknown outcomes may have taken some, unless they began after that drain.
     fn judge_queue(&self) -> Judgement {
-        let allowed = QueueRules { has_duplicates: true, is_all_due: false };
+        let allowed = QueueRules { has_duplicates: true, is_all_due: false, may_take_unseen: true };
         Judgement {
             holds: self.explains_queue(allowed),
             has_gap: self.has_unconfirmed_additions(Call::Drain)
                 || self.operations.iter().any(|one| one.call == Call::Drain && one.fate == Fate::Unknown),
+            needs_assumption: !self.explains_queue(QueueRules { may_take_unseen: false, ..allowed }),
             remarks: vec![
                 (&["duplicate"], !self.explains_queue(QueueRules { has_duplicates: false, ..allowed })),
-                (
-                    &["assuming", "leaving out"],
-                    !self.explains_queue(QueueRules { is_all_due: true, ..allowed }),
-                ),
+                (&["leaving out"], !self.explains_queue(QueueRules { is_all_due: true, ..allowed })),
             ],
         }
     }
@@ -251,7 +256,7 @@ impl Object<'_> {
     fn explains_drain(
         &self,
         drain: Option<&Operation>,
-        QueueRules { has_duplicates, is_all_due }: QueueRules,
+        QueueRules { has_duplicates, is_all_due, may_take_unseen }: QueueRules,
     ) -> bool {
         let step = |queue: &Queue, operation: &Operation| match (operation.call, operation.fate) {
             (Call::Enqueue(element), _) => {
@@ -271,7 +276,9 @@ impl Object<'_> {
             }],
         };
         let is_chosen = |one: &Operation| {
-            let may_have_taken = !is_all_due && drain.is_some_and(|drain| !self.history.precedes(drain, one));
+            let may_have_taken = may_take_unseen
+                && !is_all_due
+                && drain.is_some_and(|drain| !self.history.precedes(drain, one));
             one.is_ok() || matches!(one.call, Call::Enqueue(_)) || may_have_taken
         };
         let copies = self.initial.iter().map(|element| (*element, is_all_due || drain.is_some()));
@@ -286,6 +293,8 @@ struct QueueRules {
     has_duplicates: bool,
     /// Whether every acknowledged element has to be seen to come out.
     is_all_due: bool,
+    /// Whether operations with unknown outcomes may have taken elements.
+    may_take_unseen: bool,
 }
 
 #[derive(Clone)]
