@@ -17,11 +17,12 @@ type LatencyFn = fn(&CurvePoint) -> u64;
 const LATENCIES: [(&Key, LatencyFn); 2] =
     [(metric::RESPONSE_NS_P50, |point| point.p50_ns), (metric::RESPONSE_NS_P99, |point| point.p99_ns)];
 
-/// Compares every pair of the group's rows that have curves, for each latency.
+/// Compares every pair of the group's undisturbed rows that have curves, for each latency.
 pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
     let rows: Vec<(&Row, &[CurvePoint])> = group
         .rows
         .iter()
+        .filter(|row| row.disturbed.is_empty())
         .filter_map(|&row| Some((row, row.throughput.as_ref()?.curve.as_slice())))
         .filter(|(_, curve)| !curve.is_empty())
         .collect();

@@ -1,7 +1,5 @@
 //! Ranks protocols by every metric that has a better direction, and finds those that do not differ significantly.
 
-use std::collections::BTreeSet;
-
 use consensus_bench_stats as stats;
 
 use super::{Group, blocks};
@@ -97,6 +95,9 @@ fn entry<'a>(row: &'a Row, key: &Key) -> Result<Entry<'a>, String> {
     if let Some(doubt) = number.doubt() {
         return Err(doubt);
     }
+    if row.is_disturbed_in(&number.metric) {
+        return Err("it was disturbed".into());
+    }
     let (lower, upper) = number.ends();
     let metric = number.metric;
     let is_sampled = number.kind == NumberKind::Range && metric.class != Class::Exact && knee.is_none();
@@ -185,7 +186,7 @@ fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
         promise: group.first.promise.clone(),
         places,
         not_ranked,
-        note: uncertainty_note(&entries),
+        note: None,
     })
 }
 
@@ -293,20 +294,4 @@ fn compare_by_intervals(better: &Entry, other: &Entry) -> Option<Comparison> {
         p: None,
     });
     Some(Comparison { tied, ratio, basis: Basis::Intervals })
-}
-
-/// Returns a note on anything that makes the order uncertain.
-fn uncertainty_note(entries: &[Entry]) -> Option<String> {
-    let mut notes = Vec::new();
-    // Sorted by name, so that all metrics of a scenario get the same note.
-    let disturbed: BTreeSet<String> = entries
-        .iter()
-        .filter(|entry| !entry.row.disturbed.is_empty())
-        .map(|entry| entry.row.row_name())
-        .collect();
-    if !disturbed.is_empty() {
-        let disturbed: Vec<String> = disturbed.into_iter().collect();
-        notes.push(format!("disturbed: {}", disturbed.join(", ")));
-    }
-    (!notes.is_empty()).then(|| notes.join("; "))
 }

@@ -273,13 +273,24 @@ fn only_rows_of_the_same_scenario_are_compared() {
 }
 
 #[test]
-fn disturbed_rows_are_noted_and_other_timeouts_excluded() {
+fn a_disturbed_row_is_ranked_by_its_costs_but_not_by_its_times() {
+    let of = |key, value| {
+        let [a, mut b, c] = [("a", 2.0), ("b", 1.0), ("c", 3.0)]
+            .map(|(name, factor)| with_metric(row(name), key, factor * value, None));
+        b.disturbed = vec!["run delay 3.1 %".into()];
+        ranking(&[a, b, c])
+    };
+    let times = of("crash_leader_unavailability_ns", 10.0);
+    assert_eq!(order(&times), [("a", 1, false), ("c", 2, false)]);
+    assert_eq!(times.not_ranked[0].reason, "it was disturbed");
+    assert_eq!(order(&of("messages_per_commit", 4.0))[0], ("b", 1, false));
+}
+
+#[test]
+fn rows_with_other_timeouts_are_excluded() {
     let of = |name: &str, value| with_metric(row(name), "crash_leader_unavailability_ns", value, None);
     let a = of("a", 10.0);
     let mut b = of("b", 20.0);
-    assert_eq!(ranking(&[a.clone(), b.clone()]).note, None);
-    b.disturbed = vec!["run delay 3.1 %".into()];
-    assert_eq!(ranking(&[a.clone(), b.clone()]).note.unwrap(), "disturbed: b [channel, memory]");
     b.timing.election_min_ms = 1.0;
     let found = ranking(&[b, a, of("c", 30.0)]);
     assert_eq!(order(&found), [("a", 1, false), ("c", 2, false)]);

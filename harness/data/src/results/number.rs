@@ -285,9 +285,12 @@ impl Row {
     }
 
     /// Returns whether other work on the machine may have changed this metric of the row. Such work delays a cluster, so
-    /// it changes times and rates, but neither CPU time nor sizes.
+    /// it changes times and rates, but neither CPU time, sizes nor the counts of a commit.
     pub fn is_disturbed_in(&self, metric: &Metric) -> bool {
-        !self.disturbed.is_empty() && metric.class != Class::Cpu && metric.unit != "bytes"
+        let is_count = metric.key.quantity().kind == Kind::Traffic
+            || metric.key.has_quantity_of(metric::ALLOCATIONS_PER_COMMIT)
+            || metric.class == Class::Exact && metric.unit == "1";
+        !self.disturbed.is_empty() && metric.class != Class::Cpu && metric.unit != "bytes" && !is_count
     }
 
     /// Classifies a metric of a phase, a step or a probe, whose requests had this success.

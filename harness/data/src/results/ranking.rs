@@ -41,7 +41,7 @@ pub struct Ranking {
     pub places: Vec<Place>,
     /// The rows that are not ranked.
     pub not_ranked: Vec<NotRanked>,
-    /// A caveat about the ranking, if there is one.
+    /// A caveat about the ranking, which only older results have.
     pub note: Option<String>,
 }
 

@@ -99,7 +99,7 @@ impl Export {
             note!("left out: {}: {}", left.name, left.reason);
         }
         for row in &exported.disturbed {
-            note!("unreliable: {}: disturbed: {}", row.name, row.reason);
+            note!("left out: the times and rates of {}: it was disturbed: {}", row.name, row.reason);
         }
         Ok(EXIT_OK)
     }

@@ -41,7 +41,7 @@ pub struct Export {
     pub files: Vec<ExportedFile>,
     /// The rows and metrics that were left out, with the reasons.
     pub left_out: Vec<Remark>,
-    /// The rows that are exported but unreliable because they were disturbed, with the causes.
+    /// The rows whose times and rates were left out because they were disturbed, with the causes.
     pub disturbed: Vec<Remark>,
 }
 
@@ -132,11 +132,19 @@ pub fn export(recorded: &NamedRuns, format: ToolFormat, output: &Path) -> Result
     };
     left_out.extend(unfit);
     if files.iter().all(|file| file.numbers == 0) {
-        let first = left_out.first().map(|left| format!("{}: {}", left.name, left.reason));
+        let of_noise =
+            disturbed.first().map(|row| format!("{} was disturbed: repeat it on an idle machine", row.name));
+        let first = of_noise.or(left_out.first().map(|left| format!("{}: {}", left.name, left.reason)));
         let reason = first.unwrap_or_else(|| "it has no numbers".into());
         return Err(ExportError::Nothing { name: recorded.name.clone(), reason });
     }
     Ok(Export { files, left_out, disturbed })
+}
+
+/// Returns the metrics of a row that other tools may take for its properties. They would plot and compare a disturbed time
+/// like any other, whatever its mark.
+pub(crate) fn exported_metrics(row: &Row) -> impl Iterator<Item = &Metric> {
+    row.sound_metrics().filter(|metric| !row.is_disturbed_in(metric))
 }
 
 type CollectedNumbers<'a> = (Vec<ExportedNumber<'a>>, Vec<Remark>, Vec<Remark>);
@@ -161,7 +169,7 @@ fn collect_numbers(recorded: &NamedRuns) -> Result<CollectedNumbers<'_>, ExportE
             disturbed.push(Remark { name: row.clone(), reason: result.disturbed.join("; ") });
         }
         let number_of = result.classifier();
-        for metric in result.sound_metrics() {
+        for metric in exported_metrics(result) {
             let number = ExportedNumber { row: row.clone(), result, metric, qualified: number_of(metric) };
             match number.qualified.reason.filter(|_| number.qualified.kind == NumberKind::Absent) {
                 None => numbers.push(number),

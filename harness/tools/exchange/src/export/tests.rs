@@ -161,6 +161,7 @@ fn critcmp_itself_compares_two_exports() {
 fn unsafe_rows_and_non_finite_numbers_are_left_out() {
     let mut recorded = samples::recorded();
     recorded.runs[0].rows[0].outcome = Outcome::Unsafe;
+    recorded.runs[0].rows[1].disturbed.clear();
     recorded.runs[0].rows[1].metrics[0].value = f64::NAN;
     for format in ToolFormat::value_variants() {
         let export = exported(&recorded, *format);
@@ -173,6 +174,18 @@ fn unsafe_rows_and_non_finite_numbers_are_left_out() {
     recorded.runs[0].rows[1].safety.checked = false;
     let error = export(&recorded, ToolFormat::Bencher, Path::new("x")).unwrap_err().to_string();
     assert_eq!(error, "no number in `main` can be exported: high_load/raft-rs: it violated safety");
+}
+
+#[test]
+fn no_format_gets_the_times_of_a_disturbed_row() {
+    let mut recorded = samples::recorded();
+    recorded.runs[0].rows.retain(|row| !row.disturbed.is_empty());
+    for format in ToolFormat::value_variants() {
+        let export = exported(&recorded, *format);
+        let text: String = export.files.iter().map(|file| file.text.as_str()).collect();
+        assert!(text.contains("cpu_ns_per_commit") && export.disturbed.len() == 1, "{text}");
+        assert!(!text.contains("response_ns") && !text.contains("throughput_per_s"), "{text}");
+    }
 }
 
 #[test]

@@ -337,10 +337,13 @@ pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ro
     by_table(rows, |_, _| true).into_iter().map(titled).collect()
 }
 
-/// Returns the rankings of the runs. A single finished run has stored its rankings, so they are not computed again.
+/// Returns the rankings of the runs. A single finished run has stored its rankings, so they are not computed again,
+/// unless it has a disturbed row, whose times earlier versions have ranked.
 fn stored_or_computed_rankings(runs: &[Run]) -> Vec<Ranking> {
     match runs {
-        [Run { analysis: Some(analysis), .. }] => analysis.rankings.clone(),
+        [Run { analysis: Some(analysis), rows, .. }] if rows.iter().all(|row| row.disturbed.is_empty()) => {
+            analysis.rankings.clone()
+        }
         _ => rankings_of(runs.iter().flat_map(|run| &run.rows)),
     }
 }

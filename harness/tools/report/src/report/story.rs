@@ -219,7 +219,9 @@ impl BoardGroup {
             return format!("no significant difference between {all}");
         }
         // Exact counts can be ordered without a ranking.
-        let has_order = |row: &BoardRow| row.place.is_some() || (is_exact(row) && row.metric.unit != "ns");
+        let has_order = |row: &BoardRow| {
+            row.place.is_some() || (is_exact(row) && row.metric.unit != "ns" && !row.disturbed)
+        };
         if !has_order(first) || !has_order(second) {
             let rows = self.rows.iter().map(|row| format!("{} {}", row.name, row.shown));
             return format!("not ranked: {}", rows.collect::<Vec<_>>().join(", "));

@@ -7,6 +7,8 @@ use consensus_bench_data::metric::{self, Key, Kind, Part};
 use consensus_bench_data::row::{Row, Run};
 use serde_json::{Map, Value, json};
 
+use crate::export::exported_metrics;
+
 /// The usual argument names of a memory server's tool.
 const ARGUMENTS: [&str; 5] = ["action", "key", "value", "namespace", "ttl"];
 /// The sections of an entry, each with a filter for the metrics that it lists for every scenario.
@@ -19,13 +21,14 @@ const SECTIONS: [(&str, KeyFilter); 3] = [
     ("latency", |key| matches!(key.quantity().kind, Kind::Response | Kind::Service)),
     ("resourceUsage", |key| RESOURCE_METRICS.iter().any(|one| key.has_quantity_of(one))),
 ];
-const RESOURCE_METRICS: [&Key; 10] = [
+const RESOURCE_METRICS: [&Key; 11] = [
     metric::CPU_NS_PER_COMMIT,
     metric::CPU_PROCESS_CORES,
     metric::CPU_MACHINE_SHARE,
     metric::CPU_CLUSTER_SHARE,
     metric::CPU_PRESSURE_SHARE,
     metric::RSS_BYTES_MAX,
+    metric::RSS_BYTES_ADDED,
     metric::OWN_HEAP_BYTES,
     metric::MESSAGES_PER_COMMIT,
     metric::BYTES_PER_COMMIT,
@@ -90,7 +93,7 @@ fn entry_value(run: &Run, protocol: &str, rows: &[&Row]) -> Value {
     for (part, holds) in SECTIONS {
         let of_scenario = |row: &&Row| {
             let wanted = |key: &Key| matches!(key.part(), Part::Whole | Part::Host(_)) && holds(key);
-            let metrics = row.metrics.iter().filter(|metric| wanted(&metric.key));
+            let metrics = exported_metrics(row).filter(|metric| wanted(&metric.key));
             let metrics: Map<String, Value> =
                 metrics.map(|metric| (metric.key.to_string(), json!(metric.value))).collect();
             (row.plan.name.clone() + &row.variant_after("/"), Value::Object(metrics))
@@ -120,6 +123,14 @@ mod tests {
         };
         assert_eq!(told(Duration::from_secs(7 * 24 * 3_600)), 604_800);
         assert_eq!(told(Duration::from_millis(300)), 1, "0 would be for ever");
+    }
+
+    #[test]
+    fn disturbed_times_are_not_stored() {
+        let mut run = files::sample_run();
+        run.rows[0].disturbed = vec!["busy".into()];
+        let value = entry_value(&run, "a", &[&run.rows[0]]).to_string();
+        assert!(value.contains("cpu_ns_per_commit") && !value.contains("response_ns"), "{value}");
     }
 
     #[test]
