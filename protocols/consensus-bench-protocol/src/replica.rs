@@ -291,6 +291,8 @@ pub struct EffectQueues<Message, Record> {
     pub(crate) sync: Option<SyncToken>,
     pub(crate) timers: Vec<TimerChange>,
     pub(crate) deliveries: Vec<Delivery>,
+    /// The time since the deliveries were committed.
+    pub(crate) committed_ago: Duration,
     pub(crate) replies: Vec<(CommandId, Slot, u64)>,
     pub(crate) reads: Vec<CommandId>,
     /// Whether answers to clients are suppressed.
@@ -320,6 +322,7 @@ impl<Message, Record> Default for EffectQueues<Message, Record> {
             sync: None,
             timers: Vec::new(),
             deliveries: Vec::new(),
+            committed_ago: Duration::ZERO,
             replies: Vec::new(),
             reads: Vec::new(),
             mute: false,
@@ -410,6 +413,12 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
     /// replica.
     pub fn deliver(&mut self, slot: Slot, command: Command) {
         self.deliveries.push(Delivery::Command(slot, command));
+    }
+
+    /// States that this round's deliveries were committed some time ago. That time then counts as their
+    /// [application](crate::Phases::application_ns) instead of their quorum wait.
+    pub fn committed_ago(&mut self, time: Duration) {
+        self.committed_ago = time;
     }
 
     /// Answers the client that is waiting at this replica for a command, if there is one. A reply may come before the

@@ -9,8 +9,8 @@ use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::{RaftDataMetrics, RaftServerMetrics};
 use protocol_core::{
-    Boot, Change, ClusterSpec, Command, CommandId, DriverOptions, InnerState, LaunchError, Protocol,
-    ReplicaId, Replicas, Settings, StorageSpec, View,
+    Application, Boot, Change, ClusterSpec, Command, CommandId, DriverOptions, InnerState, LaunchError,
+    Protocol, ReplicaId, Replicas, Settings, StorageSpec, View,
 };
 use protocol_tokio::Library;
 use tokio::sync::mpsc;
@@ -65,7 +65,8 @@ impl Hosted {
     async fn start(port: Port, boot: Boot<Record>, setup: Arc<Setup>) -> Result<Hosted, LaunchError> {
         let Boot { id, replicas, application, records } = boot;
         let log = LogStore::on_host(id, port.clone(), setup.is_durable, records)
-            .map_err(|error| LaunchError::Library(error.to_string()))?;
+            .map_err(|error| LaunchError::Library(error.to_string()))?
+            .noting_commits(setup.settings.get(&Application::DELAY) > 0.0);
         // If the first replica crashed before the membership was durable, it has not requested votes yet and can start
         // over.
         let founds_cluster = id == ReplicaId(0) && log.is_pristine();

@@ -67,6 +67,8 @@ pub struct LogStore<E: Environment = RealTime> {
     log: Arc<Mutex<Log>>,
     /// The times at which the entries that this replica appended as leader became durable.
     flushed: Arc<EntryTimes<LogId>>,
+    /// The times at which this replica committed entries as leader, if they are noted.
+    committed: Option<Arc<EntryTimes<LogId>>>,
     environment: PhantomData<E>,
 }
 
@@ -127,7 +129,7 @@ impl LogStore {
 
     fn from_log(id: ReplicaId, log: Log) -> Self {
         let log = Arc::new(Mutex::new(log));
-        LogStore { id: id.0.into(), log, flushed: Arc::default(), environment: PhantomData }
+        LogStore { id: id.0.into(), log, flushed: Arc::default(), committed: None, environment: PhantomData }
     }
 
     /// Sets whether appends that queue up behind a flush share the next flush. This has no effect on an in-memory log.
@@ -148,6 +150,16 @@ impl<E: Environment> LogStore<E> {
     /// Returns the times at which entries became durable, or `None` if the log is not on disk.
     pub(crate) fn flushed(&self) -> Option<Arc<EntryTimes<LogId>>> {
         self.log().disk.is_durable().then(|| self.flushed.clone())
+    }
+
+    /// Sets whether the times of commits are noted, which is needed where no responder of the adapter passes them on.
+    pub(crate) fn noting_commits(self, notes: bool) -> Self {
+        LogStore { committed: notes.then(Arc::default), ..self }
+    }
+
+    /// Returns the times of commits, if they are noted.
+    pub(crate) fn committed(&self) -> Option<Arc<EntryTimes<LogId>>> {
+        self.committed.clone()
     }
 
     /// Closes the write-ahead log after its pending writes have finished. Later writes are lost.
@@ -233,13 +245,19 @@ impl<E: Environment> LogStore<E> {
         durable.await.unwrap_or_else(|_| Err(Disk::closed()))
     }
 
+    fn leads(&self, log: &Log) -> bool {
+        log.vote.is_some_and(|vote| vote.committed && vote.leader_id.voted_for == self.id)
+    }
+
     /// If this replica is the leader, counts the commands of an append and returns its last entry.
     fn count_proposal<'a>(
         &self,
         log: &Log,
         mut entries: impl DoubleEndedIterator<Item = &'a Entry> + Clone,
     ) -> Option<LogId> {
-        log.vote.filter(|vote| vote.committed && vote.leader_id.voted_for == self.id)?;
+        if !self.leads(log) {
+            return None;
+        }
         let is_command = |entry: &&Entry| matches!(entry.payload, EntryPayload::Normal(_));
         let commands = entries.clone().filter(is_command).count();
         if commands > 0 {
@@ -404,6 +422,15 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
             log.disk.append(|| Record::Vote(*vote));
         }
         self.sync().await
+    }
+
+    async fn save_committed(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
+        if let (Some(times), Some(last)) = (&self.committed, last)
+            && self.leads(&self.log())
+        {
+            times.passed(last);
+        }
+        Ok(())
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig<E>>) -> Result<(), io::Error>

@@ -153,6 +153,8 @@ impl Incarnation {
             Some(path) => LogStore::open_on(&node.disk, id, node.counters.clone(), path)
                 .map_err(|source| LaunchError::Storage { path: path.to_path_buf(), source })?,
         };
+        let writes = Writes::from_settings(&context.settings);
+        let log = log.noting_commits(matches!(writes, Writes::Awaited));
         log.commit_in_groups(context.group_commit);
         let new = log.is_pristine();
         let application = context.reads.application();
@@ -182,6 +184,7 @@ impl Incarnation {
             application.clone(),
             endpoint.sent.clone(),
             log.flushed(),
+            log.committed(),
         ));
         let (sender, requests) = mpsc::unbounded_channel();
         let changes = ChangeExecutor::new(raft.clone(), application.clone(), log.clone(), &context.settings);
@@ -208,7 +211,7 @@ impl Incarnation {
                 raft.clone(),
                 waiting.clone(),
                 context.reads.clone(),
-                Writes::from_settings(&context.settings),
+                writes,
                 endpoint.clone(),
                 requests,
             )))),

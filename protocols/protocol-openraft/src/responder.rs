@@ -35,6 +35,8 @@ pub(crate) struct PendingRequests {
     sent: Arc<EntryTimes<LogId>>,
     /// The times at which entries became durable in the replica's own log, if that log is on disk.
     flushed: Option<Arc<EntryTimes<LogId>>>,
+    /// The times at which entries were committed, if the library does not call the responders of their requests.
+    committed: Option<Arc<EntryTimes<LogId>>>,
     table: Mutex<RequestTable>,
 }
 
@@ -69,8 +71,9 @@ impl PendingRequests {
         application: Application,
         sent: Arc<EntryTimes<LogId>>,
         flushed: Option<Arc<EntryTimes<LogId>>>,
+        committed: Option<Arc<EntryTimes<LogId>>>,
     ) -> Self {
-        PendingRequests { id, client, application, sent, flushed, table: Mutex::default() }
+        PendingRequests { id, client, application, sent, flushed, committed, table: Mutex::default() }
     }
 
     /// Registers the requests, and appends a proposal with its responder to `proposals` for each.
@@ -296,7 +299,8 @@ impl PendingTicket {
     fn answer(&mut self, written: &ClientWriteResponse<TypeConfig>) {
         let Some(waiter) = self.claim() else { return };
         let applied = written.data.time.unwrap_or_else(Instant::now);
-        let committed = self.committed.unwrap_or(applied);
+        let committed = self.committed.or_else(|| self.waiting.committed.as_ref()?.time_of(written.log_id));
+        let committed = committed.unwrap_or(applied);
         let milestones = self.waiting.milestones(&waiter, written.log_id, committed, applied);
         let slot = Slot(written.log_id.index);
         let phases = milestones.phases();
@@ -368,6 +372,7 @@ mod tests {
                 client,
                 Application::default(),
                 Arc::default(),
+                None,
                 None,
             ));
             Fixture { waiting, answers: Arc::new(Record(sender)), outcomes, offers }

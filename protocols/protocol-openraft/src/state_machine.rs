@@ -61,12 +61,18 @@ impl<E: Environment> StateMachine<E> {
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig<E>>>> + Unpin,
     {
+        let committed = self.log.committed();
         let mut log = self.application.log();
         let mut next = Some(first);
         while let Some((entry, responder)) = next {
             match entry.payload {
                 EntryPayload::Normal(Proposal(command)) => match &self.port {
-                    Some(port) => port.deliver(Slot(entry.log_id.index), command),
+                    Some(port) => {
+                        if let Some(at) = committed.as_ref().and_then(|times| times.time_of(entry.log_id)) {
+                            port.committed_ago(RealTime::moment().saturating_duration_since(at));
+                        }
+                        port.deliver(Slot(entry.log_id.index), command);
+                    }
                     None => {
                         log.apply(Slot(entry.log_id.index), &command);
                     }

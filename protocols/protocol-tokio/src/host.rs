@@ -196,6 +196,7 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
                 }
                 Output::Sync(token) => effects.sync(token),
                 Output::Deliver(slot, command) => effects.deliver(slot, command),
+                Output::CommittedAgo(time) => effects.committed_ago(time),
                 Output::Snapshot(sender) => {
                     self.snapshot = Some(sender);
                     break;

@@ -93,6 +93,7 @@ pub(crate) enum Output<L: Library> {
     Checkpoint(Vec<L::Record>),
     Sync(SyncToken),
     Deliver(Slot, Command),
+    CommittedAgo(Duration),
     Snapshot(oneshot::Sender<(Option<Slot>, Bytes)>),
     Restore(Bytes),
     Answer(CommandId, Slot),
@@ -194,6 +195,11 @@ impl<L: Library> Port<L> {
     /// Applies a committed command, and answers the client that waits for it at this replica.
     pub fn deliver(&self, slot: Slot, command: Command) {
         self.push(Output::Deliver(slot, command));
+    }
+
+    /// States that the commands that are delivered next were committed some time ago, which is no part of their quorum wait.
+    pub fn committed_ago(&self, time: Duration) {
+        self.push(Output::CommittedAgo(time));
     }
 
     /// Returns the last applied slot and the application's state, after exactly the commands that were delivered before this call.

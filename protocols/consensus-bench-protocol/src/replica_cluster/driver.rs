@@ -291,7 +291,8 @@ impl<R: Replica> Driver<R> {
         if self.effects.deliveries.is_empty() {
             return Ok(());
         }
-        let committed = self.now();
+        let committed =
+            Time(self.now().0.saturating_sub(nanos(std::mem::take(&mut self.effects.committed_ago))));
         let anyone_waits = !self.waiting.is_empty();
         let mut log = self.application.log();
         for delivery in self.effects.deliveries.drain(..) {
