@@ -46,6 +46,8 @@ pub use child::{Capture, Ending, Finished, Supervised, output_of, read_lines, ru
 pub use distributed::{Distributed, serve};
 pub use host_probe::{HostSurvey, Times};
 pub use hosts::{Agent, HostSpec, Hosts, Talk, said_to_us, serve_replicas};
+#[doc(hidden)]
+pub use process_use::cpu_ns_with_descendants;
 pub use program::{Missing, find_program, is_from, version};
 #[doc(hidden)]
 pub use program::{check_script, read_version};

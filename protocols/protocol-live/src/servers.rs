@@ -201,7 +201,7 @@ impl Servers {
     }
 
     /// Returns whether a node's server is, or may turn out to be, a descendant of the process that was started.
-    pub(crate) fn is_wrapped(&self, id: ReplicaId) -> bool {
+    fn is_wrapped(&self, id: ReplicaId) -> bool {
         self.reached.get(&id).is_none_or(|reached| reached.is_wrapped)
     }
 

@@ -67,7 +67,6 @@ pub(crate) struct Child {
 
 /// All parts of a child except its standard input, so that one thread can read while another writes.
 struct Answers {
-    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux reports its CPU time"))]
     pid: u32,
     frames: BufReader<ChildStdout>,
     watch: Arc<WatchState>,
@@ -141,15 +140,9 @@ impl Child {
         })
     }
 
-    /// Returns the CPU time that all of the child's threads have used so far. Only Linux reports it.
-    pub(crate) fn cpu_ns(&self) -> Option<u64> {
-        #[cfg(target_os = "linux")]
-        let used = nix::time::clock_getcpuclockid(nix::unistd::Pid::from_raw(self.output.pid as i32))
-            .and_then(|clock| clock.now())
-            .ok();
-        #[cfg(not(target_os = "linux"))]
-        let used: Option<Duration> = None;
-        u64::try_from(used.map(Into::<Duration>::into)?.as_nanos()).ok()
+    /// Returns the id of the child's process.
+    pub(crate) fn id(&self) -> u32 {
+        self.output.pid
     }
 
     /// Kills the child, and returns the reason together with the child's last output.

@@ -19,10 +19,11 @@ pub(crate) struct ProgramCluster {
 
 #[async_trait]
 impl Cluster for ProgramCluster {
-    /// Returns zero usage. The live child's usage includes the cost of the pipe, and this process's usage is not the
-    /// library's.
+    /// Returns a process that cannot be observed, because the live child's usage includes the cost of the pipe. It has the
+    /// CPU time of the children, which would otherwise count as that of other programs that disturb the run.
     fn processes(&self) -> Vec<ProcessUse> {
-        vec![ProcessUse { replica: ReplicaId(0), process: 0, cpu_ns: 0, resident_bytes: 0, stored_bytes: 0 }]
+        let cpu_ns = self.link.cpu_ns_of_children();
+        vec![ProcessUse { replica: ReplicaId(0), process: 0, cpu_ns, resident_bytes: 0, stored_bytes: 0 }]
     }
 
     fn cpu_ns_by_replay(&self, until: Instant) -> Option<u64> {

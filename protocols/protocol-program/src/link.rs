@@ -6,6 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use protocol_core::simulation::Witness;
 use protocol_core::{LaunchError, Time, locked};
+use protocol_live::cpu_ns_with_descendants;
 
 use crate::binding::CoreBinding;
 use crate::child::{Child, Invocation};
@@ -76,6 +77,8 @@ pub(crate) struct Link {
     recording: Option<Mutex<Recording>>,
     /// The second child, which replays the recording. It exists until the link is closed.
     replay: Mutex<Option<Replay>>,
+    /// The process ids of the children.
+    children: Vec<u32>,
     failure: OnceLock<String>,
     _binding: Option<Arc<CoreBinding>>,
     pub(crate) types: &'static [MessageType],
@@ -102,12 +105,14 @@ impl Link {
                 }
             }
         };
+        let second = is_recorded.then(|| pool.start()).transpose()?;
         Ok(Arc::new(Link {
+            children: second.iter().chain([&connection.child]).map(Child::id).collect(),
             pool: pool.clone(),
             types: pool.types.get_or_init(|| std::mem::take(&mut connection.child.types).leak()),
             connection: Mutex::new(Some(connection)),
             recording: is_recorded.then(Mutex::default),
-            replay: Mutex::new(is_recorded.then(|| pool.start().map(Replay::new)).transpose()?),
+            replay: Mutex::new(second.map(Replay::new)),
             failure: OnceLock::new(),
             _binding: binding,
         }))
@@ -158,6 +163,11 @@ impl Link {
             *connection = None;
         }
         self.failure()
+    }
+
+    /// Returns the CPU time of the children that still run, with their descendants.
+    pub(crate) fn cpu_ns_of_children(&self) -> u64 {
+        self.children.iter().copied().filter_map(cpu_ns_with_descendants).sum()
     }
 
     /// Replays all frames up to `until`, and returns their total CPU time. `until` must not decrease between calls.

@@ -9,6 +9,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::Instant;
 
+use protocol_live::cpu_ns_with_descendants;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::child::Child;
@@ -119,7 +120,7 @@ impl Replay {
     pub(crate) fn advance(&mut self, frames: Frames) -> Result<Option<u64>, String> {
         let child = &mut self.child;
         let exchanges = &frames.exchanges;
-        let before = child.cpu_ns();
+        let before = cpu_ns_with_descendants(child.id());
         child.stream(exchanges.iter().map(|exchange| frames.read(&exchange.frame)), |index, answer| {
             if xxh3_64(answer) == exchanges[index].digest_of_answer {
                 return Ok(());
@@ -128,7 +129,7 @@ impl Replay {
                  numbers only from the frames, iterate over no unordered map, and send no uninitialised bytes"
                 .into())
         })?;
-        let Some((before, after)) = before.zip(child.cpu_ns()) else { return Ok(None) };
+        let Some((before, after)) = before.zip(cpu_ns_with_descendants(child.id())) else { return Ok(None) };
         self.cpu_ns += after.saturating_sub(before);
         Ok(Some(self.cpu_ns))
     }

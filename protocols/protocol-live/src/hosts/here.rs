@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use protocol_core::{ProcessUse, ReplicaId, StorageSpec, locked};
+use protocol_core::{ReplicaId, StorageSpec, locked};
 use rustix::process::Signal;
 
 use super::talk::said_to_us;
@@ -18,9 +18,9 @@ use crate::host_probe::{survey_host, usable_cores};
 use crate::netem::Netem;
 use crate::ports;
 use crate::process::Processes;
-use crate::process_use::{busy_ns, read_usage};
+use crate::process_use::{UsageReader, busy_ns};
 use crate::servers::{InstalledProduct, Servers};
-use crate::supervisor::{Paused, descendants};
+use crate::supervisor::Paused;
 use crate::traced_disks::TracedDisks;
 
 /// The kind of nodes that a host runs.
@@ -50,6 +50,7 @@ pub(super) struct LocalHost {
     disks: Mutex<TracedDisks>,
     paused: Mutex<BTreeMap<ReplicaId, Paused>>,
     processes: Arc<Processes>,
+    usage: Mutex<UsageReader>,
     node_kind: NodeKind,
     folder: Mutex<Option<DataFolder>>,
 }
@@ -58,8 +59,8 @@ impl LocalHost {
     pub(super) fn new(node_kind: NodeKind, folder: Option<DataFolder>) -> io::Result<Self> {
         let processes = Arc::new(Processes::new()?);
         let folder = Mutex::new(folder);
-        let (servers, netem, disks, paused) = Default::default();
-        Ok(LocalHost { servers, netem, disks, paused, processes, node_kind, folder })
+        let (servers, netem, disks, paused, usage) = Default::default();
+        Ok(LocalHost { servers, netem, disks, paused, processes, usage, node_kind, folder })
     }
 
     fn folder(&self) -> io::Result<PathBuf> {
@@ -124,19 +125,6 @@ impl LocalHost {
         let paused = locked(&self.paused).remove(&id).unwrap_or_default();
         paused.resume(child).map_err(|error| not_done(id, "was not paused as planned", &error))?;
         Ok(HostAnswer::Done)
-    }
-
-    /// Returns the resource usage of a node's process. For a launcher such as `su`, it includes the descendants.
-    fn usage(&self, id: ReplicaId, child: u32) -> Option<ProcessUse> {
-        let mut sum = read_usage(id, child)?;
-        if locked(&self.servers).as_ref().is_some_and(|all| all.is_wrapped(id)) {
-            for more in descendants(child).into_iter().skip(1).filter_map(|process| read_usage(id, process)) {
-                sum.cpu_ns += more.cpu_ns;
-                sum.resident_bytes += more.resident_bytes;
-                sum.stored_bytes += more.stored_bytes;
-            }
-        }
-        Some(sum)
     }
 
     fn exit_reason(&self, id: ReplicaId) -> Option<String> {
@@ -227,7 +215,8 @@ impl Host for LocalHost {
             (HostOrder::Cores, _) => Ok(HostAnswer::Cores(usable_cores())),
             (HostOrder::Use, _) => {
                 let all = self.processes.all().into_iter();
-                let used = all.filter_map(|((id, _), process)| self.usage(ReplicaId(id as u32), process));
+                let mut usage = locked(&self.usage);
+                let used = all.filter_map(|((id, _), process)| usage.read(ReplicaId(id as u32), process));
                 Ok(HostAnswer::Use(used.collect()))
             }
         }

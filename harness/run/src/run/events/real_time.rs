@@ -443,7 +443,7 @@ impl LoadedCluster for RealTimeCluster<'_> {
 
     fn cpu_ns(&self, id: ReplicaId) -> Option<u64> {
         let all = self.stage.ask("processes", |cluster| cluster.processes()).ok()?;
-        all.iter().find(|process| process.replica == id).map(|process| process.cpu_ns)
+        all.iter().find(|process| process.replica == id && process.process != 0).map(|process| process.cpu_ns)
     }
 }
 
