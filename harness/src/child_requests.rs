@@ -12,7 +12,6 @@ use consensus_bench_paired::forked_runs::{run_forked, run_warmed};
 use consensus_bench_paired::measure_row_block;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::request::HARNESS_VERSION;
-use consensus_bench_paired::turns::run_as_child;
 use consensus_bench_process::child::{VARIABLE, enable_child_requests};
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
 use consensus_bench_process::output::{note, say};
@@ -144,7 +143,8 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
             let known = suite.get(&asked.protocol)?;
             serde_json::to_string(&asked.answer(known)?)?
         }
-        ChildRequest::Turns(asked) => serde_json::to_string(&run_as_child(suite, *asked)?)?,
+        ChildRequest::Job(asked) => serde_json::to_string(&asked.serve(suite)?)?,
+        ChildRequest::Memory(asked) => serde_json::to_string(&asked.serve(suite)?)?,
         ChildRequest::Host(asked) => serde_json::to_string(&asked.serve(suite)?)?,
         ChildRequest::Generator(asked) => serde_json::to_string(&asked.serve(suite)?)?,
         ChildRequest::Replica(asked) => serde_json::to_string(&asked.serve(suite)?)?,

@@ -34,6 +34,8 @@ mod node_exits;
 mod outages;
 mod outputs;
 mod own_numbers;
+#[cfg(target_os = "linux")]
+mod own_resources;
 mod place;
 mod plans;
 mod planted_changes;

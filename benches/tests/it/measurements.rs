@@ -163,13 +163,12 @@ fn resources_are_counted_per_commit_and_sampled_per_second() {
         let logged = if is_register(&result) { 0.8 } else { 2.0 };
         assert!(value(&result, "log_bytes_per_commit") > logged * scenario.payload_bytes as f64);
         if cfg!(target_os = "linux") {
-            for metric in
-                ["cpu_process_cores", "cluster_thread_cores", "generator_thread_cores", "rss_bytes_max"]
-            {
+            for metric in ["cpu_process_cores", "cluster_thread_cores", "generator_thread_cores"] {
                 assert!(value(&result, metric) > 0.0, "{metric}");
             }
             assert!(value(&result, "cpu_process_cores") >= value(&result, "cluster_thread_cores"));
         }
+        assert!(result.metric("rss_bytes_max").is_none(), "this process has run other rows");
         assert!(result.resources.unwrap().samples.len() > 3);
     }
 }

@@ -64,10 +64,11 @@ pub fn cpu_at(row: &Row, point: &CurvePoint) -> Option<f64> {
         .map(|metric| metric.value)
 }
 
-/// Returns the peak resident memory, if the replicas are separate processes. A library shares its process with the
-/// harness, whose records make up most of the resident memory.
+/// Returns the resident memory of the replicas. For a library that is what they add to a fresh process, because the peak
+/// of its process is mostly the harness's.
 pub fn resident_memory(row: &Row) -> Option<Number> {
     // The messages of servers are not counted.
     let is_server = row.metric(metric::MESSAGES_PER_COMMIT).is_none();
-    row.number(metric::RSS_BYTES_MAX).filter(|_| is_server || row.plan.placement.place.is_some())
+    let has_processes = is_server || row.plan.placement.place.is_some();
+    row.number(if has_processes { metric::RSS_BYTES_MAX } else { metric::RSS_BYTES_ADDED })
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::PathBuf;
 
 use consensus_bench_data::plan::{Lifespan, Plan};
 use consensus_bench_data::stored::StoredWork;
 use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_run::job_process::{JobPart, MemoryPart};
 use consensus_bench_run::run::GeneratorPart;
 use consensus_bench_run::serve::{HostPart, ReplicaPart};
 use serde::{Deserialize, Serialize, Serializer};
@@ -60,8 +60,11 @@ pub enum ChildRequest {
     /// Runs one schedule, and writes its trace to a file. A program sends this only to itself, and the tool
     /// `explore` defines its content.
     Trace(Value),
-    /// Performs a whole run in interleaved blocks, and returns [`TurnsResponse`](crate::turns::TurnsResponse).
-    Turns(Box<TurnsRequest>),
+    /// Runs a job, and returns [`JobResponse`](consensus_bench_run::job_process::JobResponse).
+    Job(Box<JobPart>),
+    /// Measures the memory of a job's replicas, and returns an optional
+    /// [`OwnMemory`](consensus_bench_run::job_process::OwnMemory).
+    Memory(Box<MemoryPart>),
     /// Serves one replica until the parent exits.
     Replica(Box<ReplicaPart>),
     /// Serves the replicas of one host until the parent exits.
@@ -189,20 +192,6 @@ pub struct Schedules {
     pub first_seed: u64,
     /// The number of schedules.
     pub count: u64,
-}
-
-/// A request to run a scenario in interleaved blocks.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct TurnsRequest {
-    pub(crate) protocol: String,
-    pub(crate) settings: BTreeMap<String, f64>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) variant: Vec<String>,
-    pub(crate) scenario: Plan,
-    /// The work, of which a serialized plan may hold only a part.
-    pub(crate) work: StoredWork,
-    /// The folder for histograms and logs.
-    pub(crate) folder: PathBuf,
 }
 
 fn without_defaults<S: Serializer>(plan: &Plan, serializer: S) -> Result<S::Ok, S::Error> {

@@ -25,6 +25,11 @@ pub mod histogram_log;
 pub mod hooks;
 pub mod host;
 pub mod job;
+/// Jobs in child processes. They are for the crates of the harness, and not exported to programs.
+pub mod job_process {
+    pub use crate::run::job_process::{JobPart, JobProcess, JobResponse};
+    pub use crate::run::own_memory::{MemoryPart, OwnMemory};
+}
 /// Long-life runs. They are for the crates of the harness, and not exported to programs.
 pub mod life {
     pub use crate::run::life::{Life, Pause, simulated_life};

@@ -1,5 +1,5 @@
 //! Reads from Linux's `/proc` what sysinfo has no counter for: the busy time of the machine, the time and the run delay of each
-//! thread, and pressure.
+//! thread, pressure, and the traffic of this process's network namespace.
 
 use consensus_bench_data::machine::Threads;
 use consensus_bench_load::machine::CoreTicks;
@@ -11,6 +11,7 @@ use super::reading::{CoreTime, SystemReading};
 pub(super) struct KernelReader {
     machine_stat: Option<ProcFile>,
     process_stat: Option<ProcFile>,
+    interfaces: Option<ProcFile>,
     pressure: [Option<ProcFile>; 3],
     threads: Threads,
 }
@@ -21,6 +22,7 @@ impl KernelReader {
         KernelReader {
             machine_stat: ProcFile::open("/proc/stat"),
             process_stat: ProcFile::open("/proc/self/stat"),
+            interfaces: ProcFile::open("/proc/self/net/dev"),
             pressure: ["cpu", "io", "memory"].map(|what| ProcFile::open(format!("/proc/pressure/{what}"))),
             threads: Threads::default(),
         }
@@ -34,6 +36,7 @@ impl KernelReader {
             thread_cpu_ns: threads.iter().map(|thread| thread.cpu_ns).collect(),
             run_delay_ns: (!threads.is_empty())
                 .then(|| threads.iter().map(|thread| thread.run_delay_ns).sum()),
+            network_bytes: read_and_parse(&mut self.interfaces, traffic_bytes),
             pressure_us: self.pressure.each_mut().map(|file| read_and_parse(file, pressure_some)),
             ..reading
         }
@@ -43,6 +46,15 @@ impl KernelReader {
     pub(super) fn thread_names(&self) -> Vec<String> {
         self.threads.names().map(str::to_string).collect()
     }
+}
+
+/// Returns the resident bytes of this process that no file backs. The others are mostly the program's code, of which each
+/// protocol touches a part.
+pub(super) fn anonymous_bytes() -> Option<u64> {
+    read_and_parse(&mut ProcFile::open("/proc/self/smaps_rollup"), |text| {
+        let kib = text.split_once("\nAnonymous:")?.1.split_ascii_whitespace().next()?;
+        Some(kib.parse::<u64>().ok()? * 1024)
+    })
 }
 
 fn read_and_parse<T>(file: &mut Option<ProcFile>, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
@@ -61,6 +73,18 @@ fn number_of_threads(process_stat: &str) -> Option<usize> {
     // The name in parentheses may contain anything, even spaces and parentheses. After it, the state is field 3 of
     // proc(5).
     process_stat.rsplit_once(')')?.1.split_ascii_whitespace().nth(20 - 3)?.parse().ok()
+}
+
+/// Parses the bytes that all interfaces have received and sent. Two lines of headings precede those of the interfaces.
+fn traffic_bytes(text: &str) -> Option<u64> {
+    let mut sum = None;
+    for line in text.lines().skip(2) {
+        let mut counters = line.split_once(':')?.1.split_ascii_whitespace();
+        let received: u64 = counters.next()?.parse().ok()?;
+        let sent: u64 = counters.nth(7)?.parse().ok()?;
+        sum = Some(received.wrapping_add(sent).wrapping_add(sum.unwrap_or(0)));
+    }
+    sum
 }
 
 /// Parses the microseconds in which at least one task waited.
@@ -84,6 +108,10 @@ mod tests {
                     3133440 414 18446744073709551615 1 2";
         assert_eq!(number_of_threads(stat), Some(7));
 
+        let interfaces = "Inter-| Receive\n face |bytes\n    lo: 100 1 0 0 0 0 0 0 100 1 0 0 0 0 0 0\n\
+                          eth0:7000 2 0 0 0 0 0 9 30 3 0 0 0 0 0 0\n";
+        assert_eq!(traffic_bytes(interfaces), Some(7_230));
+
         let pressure = "some avg10=2.82 avg60=0.62 avg300=0.97 total=883780245\nfull avg10=0.00 total=0\n";
         assert_eq!(pressure_some(pressure), Some(883_780_245));
     }
@@ -91,7 +119,7 @@ mod tests {
     #[test]
     fn truncated_or_malformed_text_gives_no_value() {
         for text in ["", "cpu 1 2 3", "cpu  a b c d e f g h", "1 (x) R 2", "a b", "h\nh\nlo 5"] {
-            assert!(machine_stat(text).is_none(), "{text}");
+            assert!(machine_stat(text).is_none() && traffic_bytes(text).is_none(), "{text}");
             assert_eq!((number_of_threads(text), pressure_some(text)), (None, None), "{text}");
         }
     }

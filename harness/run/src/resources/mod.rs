@@ -13,7 +13,7 @@ pub use consensus_bench_load::resources::{
     Counting, CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts,
 };
 pub use resident::keep_free_pages;
-pub(crate) use resident::resident_bytes_in_use;
+pub(crate) use resident::{resident_bytes_in_use, use_small_pages, without_resident_memory};
 pub use sampler::Sampler;
 pub use summary::{MemoryGrowth, memory_growth, resource_metrics, within};
 

@@ -1,13 +1,41 @@
 //! The resident memory of this process, as the kernel counts it. The allocator instead counts all reserved memory,
 //! touched or not.
 
-use super::system::resident_bytes;
+use consensus_bench_data::metric;
+use consensus_bench_data::results::{MemoryLevel, Resource};
+use consensus_bench_data::row::Row;
 
-/// Returns the resident bytes after making the allocator release its free pages. Later allocations would otherwise
+/// Returns the resident bytes of data after making the allocator release its free pages. Later allocations would otherwise
 /// reuse those pages and appear to cost nothing.
 pub(crate) fn resident_bytes_in_use() -> Option<u64> {
     release_free_pages();
-    resident_bytes()
+    #[cfg(target_os = "linux")]
+    return super::kernel::anonymous_bytes();
+    #[cfg(not(target_os = "linux"))]
+    super::system::resident_bytes()
+}
+
+/// Keeps the kernel from rounding this process's memory up to huge pages, which it does whenever it has some left.
+pub(crate) fn use_small_pages() {
+    #[cfg(target_os = "linux")]
+    rustix::thread::disable_transparent_huge_pages(true).ok();
+}
+
+/// Removes the resident memory from a row whose process may have run other rows, and all that follows from it.
+pub(crate) fn without_resident_memory(mut row: Row) -> Row {
+    let mut of_process =
+        vec![metric::RSS_BYTES_MAX, metric::RSS_BYTES_ADDED, metric::RESIDENT_BYTES_PER_GROUP];
+    if let Some(resources) = &mut row.resources {
+        resources.samples.iter_mut().for_each(|sample| sample.rss_bytes = None);
+        if resources.memory_growth_of.take_if(|level| *level == MemoryLevel::Rss).is_some() {
+            of_process.push(metric::MEMORY_GROWTH_BYTES_PER_S);
+            resources
+                .bottlenecks
+                .retain(|found| found.resource != Resource::Memory || found.unit != "bytes/s");
+        }
+    }
+    row.metrics.retain(|metric| !of_process.iter().any(|key| metric.key.has_quantity_of(key)));
+    row
 }
 
 /// Makes the allocator return its free pages to the kernel.

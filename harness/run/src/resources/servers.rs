@@ -15,6 +15,8 @@ pub(super) struct ProcessTracker {
     seen: BTreeMap<(ReplicaId, u32), ProcessUse>,
     /// The number of replicas in the first reading. A cluster starts with all its replicas.
     replicas: usize,
+    /// Whether the cluster has processes that cannot be observed.
+    is_hidden: bool,
     /// The busy time of the cores of each other host.
     hosts: BTreeMap<String, u64>,
 }
@@ -25,9 +27,11 @@ impl ProcessTracker {
     pub(super) fn read(&mut self, processes: &[ProcessUse], hosts: &[HostUse], reading: &mut SystemReading) {
         if processes.iter().any(|one| one.process == 0) {
             // The processes cannot be observed, and this process's usage does not represent them.
+            self.is_hidden = true;
             reading.process_cpu_ns = None;
             reading.rss_bytes = None;
             reading.storage_write_bytes = None;
+            reading.network_bytes = None;
             return;
         }
         if self.seen.is_empty() {
@@ -47,7 +51,10 @@ impl ProcessTracker {
         let sum = |of: fn(&ProcessUse) -> u64| Some(self.seen.values().map(of).sum());
         reading.process_cpu_ns = sum(|times| times.cpu_ns);
         reading.rss_bytes = sum(|times| times.resident_bytes);
-        reading.storage_write_bytes = sum(|times| times.stored_bytes);
+        // A process whose writes are unknown reports none.
+        reading.storage_write_bytes = sum(|times| times.stored_bytes).filter(|&bytes| bytes > 0);
+        // The traffic between other hosts does not pass this one.
+        reading.network_bytes = reading.network_bytes.filter(|_| self.hosts.is_empty());
         let of_replica = |index| {
             let own = self.seen.iter().filter(move |((replica, _), _)| replica.index() == index);
             own.map(|(_, times)| times.cpu_ns).sum()
@@ -58,7 +65,7 @@ impl ProcessTracker {
 
     /// Returns whether the cluster has separate processes.
     pub(super) fn has_processes(&self) -> bool {
-        self.replicas > 0
+        self.replicas > 0 || self.is_hidden
     }
 
     /// Returns the names of the replicas and hosts, whose CPU times precede those of the threads.
@@ -78,7 +85,9 @@ mod tests {
             SystemReading { rss_bytes: Some(5), process_cpu_ns: Some(7), ..SystemReading::default() };
         let elsewhere =
             ProcessUse { replica: ReplicaId(0), process: 0, cpu_ns: 0, resident_bytes: 0, stored_bytes: 0 };
-        ProcessTracker::default().read(&[elsewhere], &[], &mut own);
+        let mut tracker = ProcessTracker::default();
+        tracker.read(&[elsewhere], &[], &mut own);
+        assert!(tracker.has_processes(), "the heap of this process is not theirs");
         assert_eq!((own.rss_bytes, own.process_cpu_ns), (None, None));
     }
 
@@ -97,9 +106,11 @@ mod tests {
             stored_bytes: 0,
         };
         let host = |busy_ns| HostUse { name: "a".into(), busy_ns };
-        let mut first = SystemReading { thread_cpu_ns: vec![7], ..SystemReading::default() };
+        let mut first =
+            SystemReading { thread_cpu_ns: vec![7], network_bytes: Some(9), ..SystemReading::default() };
         servers.read(&[this], &[host(50)], &mut first);
         assert_eq!((first.rss_bytes, &first.thread_cpu_ns[..]), (Some(4_096), &[0, 100, 50, 7][..]));
+        assert_eq!((first.network_bytes, first.storage_write_bytes), (None, None));
         assert_eq!(servers.names().collect::<Vec<_>>(), ["node 0", "node 1", "host a"]);
 
         let mut after = SystemReading::default();

@@ -61,6 +61,7 @@ impl Drop for SystemReader {
 }
 
 /// Returns the resident bytes of this process.
+#[cfg(any(test, not(target_os = "linux")))]
 pub(super) fn resident_bytes() -> Option<u64> {
     let memory = ProcessRefreshKind::nothing().with_memory();
     without_counting(|| this_process(&mut System::new(), memory).map(Process::memory))
@@ -69,7 +70,10 @@ pub(super) fn resident_bytes() -> Option<u64> {
 /// Reads what sysinfo has. It counts CPU time in ticks of about 10 ms, so an exact clock is preferred.
 fn read_sysinfo(system: &mut System, networks: &mut Networks, exact_cpu_ns: Option<u64>) -> SystemReading {
     system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
-    networks.refresh(true);
+    // On Linux, sysinfo opens seven files of `/sys` for each interface, and those may be of another network namespace.
+    if !cfg!(target_os = "linux") {
+        networks.refresh(true);
+    }
     let memory_used_bytes = (system.total_memory() > 0).then(|| system.used_memory());
     let what = ProcessRefreshKind::nothing().with_memory().with_disk_usage();
     let process = this_process(system, if exact_cpu_ns.is_some() { what } else { what.with_cpu() });

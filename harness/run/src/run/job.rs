@@ -14,10 +14,12 @@ use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::Progress;
+use consensus_bench_process::child::own_program;
 use protocol_core::{LaunchError, SimulationSpec, check_size};
 use protocol_live::COUNT_FLUSHES;
 
 use super::cpu_share::cluster_cpu_share;
+use super::job_process::JobProcess;
 use super::life::{self, Life};
 use super::real_time::phases::PhaseRunner;
 use super::{RunError, StopReason, events, groups, isolated, real_time, try_launch, virtual_time};
@@ -26,15 +28,27 @@ use crate::host::HostError;
 use crate::job::Job;
 use crate::measure::fault_metrics_of_scenario;
 use crate::place::{is_external, is_program, is_server};
+use crate::resources::without_resident_memory;
 
 impl Job {
     /// Runs the job, writing histograms and logs to `folder`. Every failure, including a panic of the adapter, is
     /// reported in the outcome, and the cluster is always stopped.
     pub fn run(&self, folder: &Path, progress: &Progress) -> Row {
-        match self.plan.work.is_virtual() {
-            true => isolated(&*self.protocol, || self.run_on_this_thread(folder, progress)),
-            false => self.run_on_this_thread(folder, progress),
+        if self.plan.work.is_virtual() {
+            isolated(&*self.protocol, || self.run_on_this_thread(folder, progress))
+        } else if !self.reads_memory_of_its_process() {
+            self.run_on_this_thread(folder, progress)
+        } else if own_program().is_some() {
+            JobProcess::run(self, folder, progress)
+        } else {
+            without_resident_memory(self.run_on_this_thread(folder, progress))
         }
+    }
+
+    /// Returns whether the row has the resident memory of the process that runs it, which therefore must be fresh.
+    fn reads_memory_of_its_process(&self) -> bool {
+        self.is_in_this_process()
+            && matches!(self.plan.work, Work::Resources | Work::Throughput(_) | Work::Groups { .. })
     }
 
     pub(crate) fn run_on_this_thread(&self, folder: &Path, progress: &Progress) -> Row {

@@ -7,6 +7,8 @@ pub(crate) mod duration;
 mod events;
 mod groups;
 pub(crate) mod job;
+pub(crate) mod job_process;
+mod job_request;
 pub(crate) mod life;
 mod live;
 pub(crate) mod needs;

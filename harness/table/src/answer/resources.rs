@@ -20,9 +20,7 @@ pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
         offered_rate_column(),
         Column::metric(metric::RESPONSE_NS_P99),
         cpu_column(),
-        Column::number("resident\nmemory", |row| {
-            row.number(metric::RSS_BYTES_ADDED).or_else(|| resident_memory(row))
-        }),
+        Column::number("resident\nmemory", resident_memory),
         Column::metric(metric::OWN_HEAP_BYTES).with_heading("heap"),
         Column::metric(metric::MEMORY_GROWTH_BYTES_PER_S).with_heading("memory\ngrowth"),
     ];
@@ -96,8 +94,8 @@ fn major_bottlenecks(row: &Row) -> impl Iterator<Item = &Bottleneck> {
 fn memory_note(named: &NamedRows) -> Option<String> {
     named.names(|row| row.metric(metric::RSS_BYTES_ADDED).is_some()).map(|_| {
         format!(
-            "Resident memory is what a row added to the process at its peak, with the harness's records. The heap is \
-             that of the replicas alone, after {} commands. Growth includes logs in memory until they are compacted.",
+            "Resident memory and heap are those of a library's replicas alone, after {} commands in a fresh process. \
+             Growth includes logs in memory until they are compacted.",
             quantity::count(MEMORY_COMMANDS as f64)
         )
     })

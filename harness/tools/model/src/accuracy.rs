@@ -2,6 +2,7 @@
 //! properties planted in it, and each measured number is divided by the true value.
 
 mod requests;
+mod resident;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -212,6 +213,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         work, durable, delays, life, crash, sustained, slowing, memory, flushes, cpu_floor, in_memory,
         with_io,
     ];
+    all.extend(resident::experiments(&plans, value(KEPT))?);
     all.extend(growth_experiments());
     all.extend(requests::experiments());
     Ok(all)

@@ -13,7 +13,7 @@ use super::super::core_use::CoreUse;
 use super::super::{ClosedStage, RunError};
 use super::Life;
 use crate::job::Job;
-use crate::place::{is_program, is_server};
+use crate::place::is_server;
 use crate::resources::HeapCounts;
 
 /// The number of clients that saturates a cluster. A library that waits for its disk needs more.
@@ -42,7 +42,7 @@ pub(super) fn live(
     progress: &Progress,
     row: &mut Row,
 ) -> Result<Life, RunError> {
-    let heap_before = HeapCounts::now().filter(|_| !is_program(&*job.protocol) && !is_server(&*job.protocol));
+    let heap_before = HeapCounts::now().filter(|_| job.is_in_this_process());
     let closed = launch_serving(job, &job.plan, folder)?;
     let shape = slice_shape(job, &closed)?;
     let cluster = closed.stage().cluster();

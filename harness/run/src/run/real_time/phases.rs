@@ -30,7 +30,7 @@ use crate::host::HostError;
 use crate::job::Job;
 use crate::measure::derived_metrics;
 use crate::place::{is_program, rate_limit_per_s};
-use crate::resources::{Sampler, resident_bytes_in_use};
+use crate::resources::Sampler;
 use crate::run::core_use::CoreUse;
 use crate::safety::Claims;
 use consensus_bench_load::machine::CpuTimes;
@@ -59,15 +59,10 @@ impl PhaseRunner<'_> {
         let mut scenario = job.plan.clone();
         let Work::Throughput(mut search) = self.job.plan.work else {
             let has_own_memory = job.plan.work == Work::Resources && job.is_in_this_process();
-            let resident_before = has_own_memory.then(resident_bytes_in_use).flatten();
             let is_alone = turns.is_none();
             report(job, self.run_on_fresh_cluster(&scenario, turns, None, row)?, self.folder, row)?;
             let has_numbers = row.safety.violations.is_empty() && !interrupt::requested();
             if has_numbers && has_own_memory {
-                let added = row.metric(metric::RSS_BYTES_MAX).zip(resident_before);
-                let added = added.map(|(peak, before)| (peak.value - before as f64).max(0.0));
-                row.metrics
-                    .extend(added.map(|bytes| Metric::measured(metric::RSS_BYTES_ADDED, bytes, None, 1)));
                 own_memory::measure(job, self.folder, row)?;
             }
             if has_numbers && is_alone && self.job.is_in_this_process() {
