@@ -197,7 +197,7 @@ fn content_from_before_the_first_addition_is_neither_safe_nor_a_violation() {
     };
     assert_verdict(&lists("[5 1]"), Unchecked("unless it had elements before the history"));
     assert_verdict(&lists("[5]"), Unsafe("did not see"));
-    assert_verdict(&lists("[1]"), Unsafe("read 5 in x"));
+    assert_verdict(&lists("[1]"), Unsafe("saw x in different orders"));
 }
 
 #[test]
