@@ -432,7 +432,8 @@ impl Row {
     fn waiting_share(&self) -> Option<f64> {
         let response = self.metric_value(metric::RESPONSE_NS_P50)?;
         let before_service = (response - self.metric_value(metric::SERVICE_NS_P50)?).max(0.0);
-        let waiting = before_service + self.metric_value(metric::SUBMISSION_NS_P50)?;
+        // A server does not tell how long a request waits inside it, so only the rest of the wait counts.
+        let waiting = before_service + self.metric_value(metric::SUBMISSION_NS_P50).unwrap_or(0.0);
         let share = (waiting / response).min(1.0);
         (share > 0.5 && self.requests_in_stage(waiting)? >= 1.0).then_some(share)
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::machine::file_system::in_memory;
-use consensus_bench_data::metric;
+use consensus_bench_data::metric::{self, Kind};
 use consensus_bench_data::plan::{Episode, Lifespan, Work};
 use consensus_bench_data::results::{ExactResult, FaultResult, Metric, NO_OP, Outcome};
 use consensus_bench_data::row::{Record, Row};
@@ -297,11 +297,13 @@ impl Job {
         Row { record, served_nothing, ..result }
     }
 
-    /// Removes metrics that are not measured for servers. Log bytes are never counted, and flushes only on request.
+    /// Removes metrics that are not measured for servers. Log bytes and the stages of a request are never known, and
+    /// flushes only on request.
     fn remove_unmeasured_metrics(&self, row: &mut Row) {
         let counts_flushes = self.settings.get(COUNT_FLUSHES.name).is_some_and(|flag| *flag != 0.0);
         let is_counted = |metric: &Metric| match &metric.key {
             key if [metric::SYNCS_PER_S, metric::SYNCS_PER_COMMIT].contains(&key) => counts_flushes,
+            key if key.quantity().kind == Kind::Stage || key == metric::CONSENSUS_NS_MEAN => false,
             key => ![metric::LOG_BYTES_PER_S, metric::LOG_BYTES_PER_COMMIT].contains(&key),
         };
         row.metrics.retain(is_counted);
