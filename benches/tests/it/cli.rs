@@ -430,7 +430,8 @@ fn run_prints_json_and_records_history() {
     let results: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(results, results_in(&place));
     let rankings = results["analysis"]["rankings"].as_array().unwrap();
-    assert!(rankings.iter().any(|ranking| ranking["metric"] == "response_ns_p50"));
+    // On a busy machine, times are not ranked.
+    assert!(rankings.iter().any(|ranking| ranking["metric"] == "messages_per_commit"));
     let listed = place.run("history list --namespace nightly --format json");
     let entries: serde_json::Value = serde_json::from_slice(&listed.stdout).unwrap();
     let keys: Vec<&str> =

@@ -82,6 +82,13 @@ fn cpu_time_is_that_of_the_program_and_the_row_says_so() {
                 while time.process_time() < end:\n            pass\n";
     edit(&place, "main.py", "        host = self.host\n", spin);
     edit(&place, "main.py", "from collections", "import time\nfrom collections");
+    // The program is a child of the shell, which only waits for it.
+    edit(
+        &place,
+        "protocol.toml",
+        r#"["python3", "-B", "main.py"]"#,
+        r#"["sh", "-c", "python3 -B main.py; true"]"#,
+    );
     let duration_s = patient(std::time::Duration::from_secs(1)).as_secs();
     let scenario = format!(
         "[[scenario]]\nname = 'short'\nphase = [{{ kind = 'steady', duration_s = {duration_s}, rate_per_s = 100 }}]\n"

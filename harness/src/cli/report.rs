@@ -113,6 +113,9 @@ impl ReportCommand {
                 };
                 let exported = export(&recorded, ToolFormat::OpenMetrics, Path::new(""))?;
                 exported.files.iter().try_for_each(|file| self.print(&file.text))?;
+                for row in &exported.disturbed {
+                    note!("left out: the times and rates of {}: it was disturbed", row.name);
+                }
             }
         }
         Ok(EXIT_OK)
