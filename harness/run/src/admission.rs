@@ -102,10 +102,11 @@ impl Admission {
     fn add_scenario(&mut self, jobs: &[(String, Job)], folder: &Path) {
         let mut fitting = Vec::new();
         let mut each = Vec::new();
+        let at_once = if Manner::of(jobs) == Manner::InTurns { jobs.len() } else { 1 };
         for (id, job) in jobs {
             let refusal = job.check_support().err().map(|error| error.to_string()).or_else(|| job.refusal());
             let is_possible = refusal.is_none();
-            match refusal.map_or_else(|| job.needs(folder), Err) {
+            match refusal.map_or_else(|| job.needs_among(at_once, folder), Err) {
                 Ok(needs) => {
                     each.push(needs);
                     fitting.push((id.clone(), job.clone()));

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use consensus_bench_data::machine::{file_system, reservable_memory_bytes, shared_memory_bytes};
 use consensus_bench_data::plan::{Clock, Episode, Lifespan, Plan, Work};
-use consensus_bench_data::scenario::{ExactPlan, Phase, StorageConfig, Sweep, TransportKind};
+use consensus_bench_data::scenario::{ExactPlan, Phase, PhaseKind, StorageConfig, Sweep, TransportKind};
 use consensus_bench_data::summary::fixed_commands;
 use consensus_bench_load::quantity::in_unit;
 use protocol_core::open_files;
@@ -33,6 +33,8 @@ const SIMULATED_EVENT_REQUEST_S: f64 = 1.5e-6;
 const BYTES_PER_SIMULATED_REQUEST: f64 = 400.0;
 /// The memory that an open loop in virtual time keeps of each request for its numbers.
 const BYTES_PER_COUNTED_REQUEST: f64 = 8.0;
+/// The share of the timeout for which an overloaded cluster is given work.
+const SUBMITTED_SHARE: f64 = 0.25;
 /// The time within which the commands of an open loop share a batch.
 const BATCH_S: f64 = 1e-3;
 /// The number of in-memory copies of a state in addition to one per replica. They are in messages and on the way to
@@ -87,7 +89,12 @@ impl Job {
     /// Estimates the job's needs, with logs in `folder`. Returns an error that names the resource if this process has
     /// too little of it. The needs of many groups are estimated by starting a few.
     pub fn needs(&self, folder: &Path) -> Result<Needs, String> {
-        let logs = &mut Logs::of(self);
+        self.needs_among(1, folder)
+    }
+
+    /// Estimates the needs of one of `rows` jobs whose clusters exist at once.
+    pub(crate) fn needs_among(&self, rows: usize, folder: &Path) -> Result<Needs, String> {
+        let logs = &mut Logs::of(self, rows);
         let parts: Vec<Needs> = match &self.plan.work {
             Work::Groups { counts } => {
                 let memory_bytes = groups::estimate_memory(self, counts.first().copied().unwrap_or(1))?;
@@ -204,8 +211,21 @@ fn load_needs(job: &Job, logs: &mut Logs) -> Needs {
     }
     let at_once = batch_of(count / limit_s);
     let kept = logs.bytes(Commands { replicas: plan.replicas, count, limit_s, at_once });
-    let phases = plan.phases.iter().map(|phase| phase_needs(job, phase));
-    phases.fold(Needs::default(), Needs::then).beside(Needs::new(0.0, kept))
+    let of_phase = |phase| {
+        let overload = logs.capacity_per_s().map_or(0.0, |per_s| overload_bytes(plan, phase, per_s));
+        phase_needs(job, phase).then(Needs::new(0.0, overload))
+    };
+    plan.phases.iter().map(of_phase).fold(Needs::default(), Needs::then).beside(Needs::new(0.0, kept))
+}
+
+/// Returns the memory of the requests that exceed a cluster's capacity. Those that wait in front of it have no payload yet.
+fn overload_bytes(plan: &Plan, phase: &Phase, capacity_per_s: f64) -> f64 {
+    // Any other ramp turns back when requests fail.
+    let rate_per_s = if phase.kind == PhaseKind::Stress { phase.last_rate_per_s() } else { phase.rate_per_s };
+    let seconds = phase.duration_s.min(plan.timeout().as_secs_f64());
+    let waiting = ((rate_per_s - capacity_per_s) * seconds).clamp(0.0, plan.max_in_flight as f64);
+    let submitted = waiting.min(SUBMITTED_SHARE * capacity_per_s * seconds);
+    waiting * BYTES_PER_REQUEST + submitted * plan.payload_bytes as f64
 }
 
 fn batch_of(rate_per_s: f64) -> usize {

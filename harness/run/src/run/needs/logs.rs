@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::machine::free_memory_bytes;
 use consensus_bench_data::scenario::TransportKind;
 use consensus_bench_load::resources::thread_live_bytes;
-use protocol_core::SimulationSpec;
+use protocol_core::{Operation, Order, SimulationSpec};
 
 use super::super::life::log_limits;
 use super::super::virtual_time::VirtualClients;
@@ -57,6 +57,8 @@ pub(super) struct Commands {
 /// The logs of a job's clusters.
 pub(super) struct Logs<'a> {
     job: &'a Job,
+    /// The share of the free memory from which the job may be refused for its logs.
+    doubted_share: f64,
     /// The result of the pilot, once it was needed.
     cost: Option<CommandCost>,
 }
@@ -69,8 +71,14 @@ struct CommandCost {
 }
 
 impl<'a> Logs<'a> {
-    pub(super) fn of(job: &'a Job) -> Logs<'a> {
-        Logs { job, cost: None }
+    /// Creates the logs of one of `rows` jobs whose clusters exist at once.
+    pub(super) fn of(job: &'a Job, rows: usize) -> Logs<'a> {
+        Logs { job, doubted_share: DOUBTED_SHARE.min(1.0 / rows as f64), cost: None }
+    }
+
+    /// Returns the commits per second of the pilot, or `None` if none was needed so far.
+    pub(super) fn capacity_per_s(&self) -> Option<f64> {
+        self.cost.map(|cost| 1.0 / cost.seconds)
     }
 
     /// Returns the most memory that a cluster keeps of these commands.
@@ -89,8 +97,9 @@ impl<'a> Logs<'a> {
         let each = of_payload * copies
             + (cost.kept_bytes - of_payload) * commands.replicas as f64 / smallest(job) as f64;
         let count = commands.count.min(commands.limit_s / cost.seconds);
-        let kept = kept_by_settings(job, commands.at_once)
-            .or_else(|| search_for_limit(job, Commands { count, ..commands }, count * each));
+        let kept = kept_by_settings(job, commands.at_once).or_else(|| {
+            search_for_limit(job, Commands { count, ..commands }, count * each, self.doubted_share)
+        });
         count.min(kept.unwrap_or(count)) * each
     }
 }
@@ -136,6 +145,10 @@ impl CommandCost {
 fn kept_by_settings(job: &Job, at_once: usize) -> Option<f64> {
     let settings = job.checked_settings().ok()?;
     let descriptor = job.protocol.descriptor();
+    if matches!(descriptor.order, Order::Reads | Order::Eventual) {
+        // There is no log, and each write replaces the one before it.
+        return Some(settings.get(&Operation::KEYS));
+    }
     let commands = log_limits(&descriptor).map(|limit| {
         settings.get(limit) * if limit.name.ends_with("_batches") { at_once as f64 } else { 1.0 }
     });
@@ -144,16 +157,16 @@ fn kept_by_settings(job: &Job, at_once: usize) -> Option<f64> {
 
 /// Returns the number of commands that a protocol without such a setting is seen to keep. `unlimited_bytes` is the memory
 /// of all commands.
-fn search_for_limit(job: &Job, commands: Commands, unlimited_bytes: f64) -> Option<f64> {
-    let doubted_bytes = DOUBTED_SHARE * free_memory_bytes() as f64;
+fn search_for_limit(job: &Job, commands: Commands, unlimited_bytes: f64, doubted_share: f64) -> Option<f64> {
+    let free_bytes = free_memory_bytes() as f64;
     let search = |payload_bytes, time, most_bytes| {
         let level = || commands_until_level(job, commands, payload_bytes, time, most_bytes);
         pilot::run(job, time + pilot::TIME_LIMIT, level).flatten()
     };
     let own = job.plan.payload_bytes;
-    if unlimited_bytes > doubted_bytes {
+    if unlimited_bytes > doubted_share * free_bytes {
         // A limit of bytes shows soonest with large payloads, and a limit of commands with small ones.
-        let most_bytes = DOUBTED_SHARE * doubted_bytes;
+        let most_bytes = DOUBTED_SHARE * DOUBTED_SHARE * free_bytes;
         search(own, SEARCH_TIMES.1, most_bytes)
             .or_else(|| search(own.min(SMALL_PAYLOAD_BYTES), SEARCH_TIMES.1, most_bytes))
     } else if unlimited_bytes > SEARCH_BYTES {
