@@ -1,12 +1,14 @@
 //! `consensus-bench report`: writes an HTML report of one run, of several runs combined, or of a comparison of two
 //! runs.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use consensus_bench_compare::compare_rows;
 use consensus_bench_data::files::{is_standard_output, write_atomically};
 use consensus_bench_exchange::export::{ToolFormat, export};
+use consensus_bench_history::now_unix_ms;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say};
 use consensus_bench_report::report::material::Material;
@@ -161,13 +163,14 @@ impl ReportCommand {
             return self.write(&page_for(path), path);
         }
         let Err(failure) = self.write(&page_for(usual), usual) else { return Ok(()) };
-        let Ok(mut spare) = tempfile::Builder::new().prefix("report-").suffix(".html").tempfile() else {
+        let name = format!("report-{}-{}.html", now_unix_ms(), std::process::id());
+        let spare = std::env::temp_dir().join(name);
+        // Other users share that folder, so nothing that is there already may be written to.
+        if File::create_new(&spare).is_err() {
             return Err(failure);
-        };
+        }
         note!("{}", failure.message);
-        self.write(&page_for(spare.path()), spare.path())?;
-        spare.disable_cleanup(true);
-        Ok(())
+        self.write(&page_for(&spare), &spare)
     }
 
     fn write(&self, page: &str, path: &Path) -> Result<(), Failure> {
