@@ -95,10 +95,15 @@ pub fn check_laws(row: &ScenarioResult) {
 #[test]
 fn a_phase_keeps_its_slowest_requests_if_another_follows() {
     let tail = "--scenario followed --protocol reference --set tail_us=500000 --set tail_percent=1.3";
-    for generators in ["", "--place processes --generators 2"] {
-        let row = run(&place(), &format!("{tail} {generators}"));
-        assert!(row.metric("response_ns_p99").unwrap().value >= 499e6, "{generators}");
-    }
+    assert!(run(&place(), tail).metric("response_ns_p99").unwrap().value >= 499e6);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn several_generators_count_their_requests_where_they_were_due() {
+    let lingering = "--scenario followed --protocol raft-rs --set linger_us=200000";
+    let row = run(&place(), &format!("{lingering} --place processes --generators 2"));
+    assert!(row.phases.iter().all(|phase| phase.intervals.iter().any(|one| one.sent > 0)));
 }
 
 #[test]
@@ -149,6 +154,6 @@ fn the_backlog_of_a_slight_overload_goes_on_across_the_intervals_of_tune() {
     let output = place().run(&format!("{adapt} --interval-duration 500ms --format json"));
     assert!(!output.status.success());
     let found: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let last = found["intervals"].as_array().unwrap().last().unwrap();
-    assert!(last["response_ns_p50"].as_f64().unwrap() > 200e6, "{last}");
+    let held = found["adapted"]["phases"][0]["held"].as_f64().unwrap();
+    assert!(held < 0.5, "{found}");
 }
