@@ -122,7 +122,7 @@ pub struct TopFunctions {
     pub allocations: Vec<Evidence>,
 }
 
-/// Information beyond the results of a run: its profiles and the history. Each map has a row's [key](Background::key).
+/// Information beyond the results of a run: its profiles and the history. Each map has a row's [key](background_key).
 #[derive(Clone, Debug, Default)]
 pub struct Background {
     /// Shares of CPU time by kind of work, from the profiles in the run's folder.
@@ -133,11 +133,9 @@ pub struct Background {
     pub usual: BTreeMap<(String, String), BTreeMap<String, f64>>,
 }
 
-impl Background {
-    /// Returns the row's full name and its scenario, which tell it from the other rows of its run.
-    pub fn key(row: &Row) -> (String, String) {
-        (row.row_name(), row.plan.name.clone())
-    }
+/// Returns the row's full name and its scenario, which tell it from the other rows of its run.
+pub fn background_key(row: &Row) -> (String, String) {
+    (row.row_name(), row.plan.name.clone())
 }
 
 impl Facts {
@@ -155,7 +153,7 @@ impl Facts {
         descriptor: Option<&Descriptor>,
         background: &Background,
     ) -> Vec<Facts> {
-        let key = Background::key(row);
+        let key = background_key(row);
         let known = Facts {
             work_shares: background.work_shares.get(&key).cloned().unwrap_or_default(),
             places: background.places.get(&key).cloned().unwrap_or_default(),

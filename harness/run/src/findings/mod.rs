@@ -15,7 +15,7 @@ use std::cmp::Reverse;
 use protocol_core::Descriptor;
 
 pub use consensus_bench_data::stored::NOT_SERVED;
-pub use facts::{Background, Facts, TopFunctions};
+pub use facts::{Background, Facts, TopFunctions, background_key};
 pub use finding::{Finding, by_arithmetic};
 pub use rules::{
     CODE_RULES, CONNECTIONS, DEPLOYMENT_RULES, DISK_RULES, GENERATOR_LIMITED, LONG_LIFE, PROXY, RULES, Rule,

@@ -9,14 +9,14 @@ use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Advice, Evidence, Recommendation};
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_run::findings::{Background, TopFunctions};
+use consensus_bench_run::findings::{Background, TopFunctions, background_key};
 use consensus_bench_stats::median;
 use consensus_bench_store::Store;
 
 use consensus_bench_history::{History, Lookback};
 use consensus_bench_profile::{
     AllocationSite, Attribution, CodePlace, CpuShare, FoundAllocations, FoundProfile, WorkCategory,
-    allocations_of, profiles_of,
+    allocations_of, is_profile_of, profiles_of,
 };
 
 /// The number of functions that are named for each kind of work.
@@ -57,12 +57,12 @@ pub fn background_of(folder: &Path, run: &Run, store: &Store) -> Background {
     // The history only refines the advice that the counts give anyway, so an unreadable one is left out.
     let history = History::open_existing(&store.history_path()).ok().flatten();
     for row in &run.rows {
-        let key = Background::key(row);
-        let profile = profiles.iter().find(|found| found.attribution.profiled.is_of(row));
+        let key = background_key(row);
+        let profile = profiles.iter().find(|found| is_profile_of(&found.attribution.profiled, row));
         if let Some(found) = profile.filter(|found| found.attribution.disturbed.is_empty()) {
             add_profile(&mut background, &key, found);
         }
-        if let Some(found) = allocations.iter().find(|found| found.sites.profiled.is_of(row)) {
+        if let Some(found) = allocations.iter().find(|found| is_profile_of(&found.sites.profiled, row)) {
             background.places.entry(key.clone()).or_default().allocations = allocation_sites(found);
         }
         if let Some(history) = &history {

@@ -65,7 +65,9 @@ pub use life::run_life_here;
 pub use lines::SampledLines;
 pub use load::{LoadRecord, WatchedLoad, run_load, watch_load};
 pub use names::{implementing_type, short_name};
-pub use of_run::{FoundAllocations, FoundProfile, StoredProfiles, allocations_of, profiles_of};
+pub use of_run::{
+    FoundAllocations, FoundProfile, StoredProfiles, allocations_of, is_profile_of, profiles_of,
+};
 pub use origin::Origin;
 pub use owners::{Owner, Owners};
 pub use places::{CodePlace, CpuCost, FunctionCosts, MeasuredLoad};

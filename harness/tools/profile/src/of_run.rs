@@ -117,14 +117,13 @@ fn matches_result(profiled: &ProfiledWorkload, run: &Run, row: &Row) -> bool {
     let same_code = !is_known_commit || profiled.commit == run.manifest.commit;
     let here = run.manifest.machine.fingerprint.as_str();
     let same_machine = profiled.machine.is_empty() || profiled.machine == here;
-    profiled.is_of(row) && same_code && same_machine
+    is_profile_of(profiled, row) && same_code && same_machine
 }
 
-impl ProfiledWorkload {
-    /// Returns whether this is the row's protocol and scenario, with the row's settings.
-    pub fn is_of(&self, row: &Row) -> bool {
-        (&self.protocol, &self.scenario, &self.settings) == (&row.protocol, &row.plan.name, &row.settings)
-    }
+/// Returns whether the row's protocol and scenario were profiled, with the row's settings.
+pub fn is_profile_of(profiled: &ProfiledWorkload, row: &Row) -> bool {
+    (&profiled.protocol, &profiled.scenario, &profiled.settings)
+        == (&row.protocol, &row.plan.name, &row.settings)
 }
 
 #[cfg(test)]
