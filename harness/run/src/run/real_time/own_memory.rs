@@ -22,7 +22,7 @@ use crate::job::Job;
 use crate::resources::{HeapCounts, resident_bytes_in_use, use_small_pages};
 use crate::suite::Suite;
 
-/// The commands may take this many times as long as the measured phase.
+/// The commands may take this many times as long as the measured phases.
 const MAX_DURATION_FACTOR: f64 = 2.0;
 /// The number of clients that send the commands.
 const CLIENTS: usize = 16;
@@ -56,11 +56,10 @@ impl MemoryPart {
 
 /// Adds the metrics to the row, unless the scenario's rate or the cluster is too slow.
 pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), RunError> {
-    let Some(measured) = job.plan.measured_phases().next() else {
-        return Ok(());
-    };
-    let allowed_s = MAX_DURATION_FACTOR * measured.duration_s;
-    if measured.rate_per_s * allowed_s < MEMORY_COMMANDS as f64 {
+    let measured = job.plan.measured_phases();
+    let allowed_s = MAX_DURATION_FACTOR * measured.clone().map(|phase| phase.duration_s).sum::<f64>();
+    let offered: f64 = measured.map(|phase| phase.rate_per_s * phase.duration_s).sum();
+    if MAX_DURATION_FACTOR * offered < MEMORY_COMMANDS as f64 {
         return Ok(());
     }
     let limit = Duration::from_secs_f64(allowed_s) + job.plan.timeout();

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::findings::bottlenecks;
-use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::{Metric, Outcome, ResourceSample};
 use consensus_bench_data::row::Row;
