@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::trial::{Goal, LoadKind, Trial};
 use crate::tune::{
-    LiveOptions, SearchClock, TargetVerdict, TuneError, TuneOptions, Tuning, adapt, adaptation_s, conditions,
-    job_of_adaptation, longest_time, rates_of_phases, simulated, this_program, tune,
+    JudgedTuning, LiveOptions, SearchClock, TargetVerdict, TuneError, TuneOptions, adapt, adaptation_s,
+    conditions, job_of_adaptation, judge, longest_time, rates_of_phases, simulated, this_program, tune,
 };
 use clap::Args;
 use consensus_bench_data::machine;
@@ -143,13 +143,13 @@ impl Tune {
             let error = history.record_trial(&conditions, trial.goal, &one.settings, found).err();
             unwritten = unwritten.take().or(error);
         });
+        let judged = judge(&trial, &options, tuning?)?;
         drop(line);
-        let tuning = tuning?;
         if let Some(error) = unwritten {
             report_error(format_args!("these trials were not saved for later tunings: {error}"));
         }
-        self.print_and_save(&tuning, &trial)?;
-        Ok(tuning.target_verdict.map_or(EXIT_OK, TargetVerdict::exit_code))
+        self.print_and_save(&judged, &trial)?;
+        Ok(judged.target_verdict.map_or(EXIT_OK, TargetVerdict::exit_code))
     }
 
     fn open_history(&self) -> Result<History, Failure> {
@@ -276,11 +276,12 @@ impl Tune {
         self.source.flags() + &overrides.flags()
     }
 
-    fn print_and_save(&self, tuning: &Tuning, trial: &Trial) -> Result<(), Failure> {
+    fn print_and_save(&self, judged: &JudgedTuning, trial: &Trial) -> Result<(), Failure> {
+        let tuning = &judged.tuning;
         match self.format {
-            Format::Json => say!("{}", serde_json::to_string_pretty(tuning)?),
+            Format::Json => say!("{}", serde_json::to_string_pretty(judged)?),
             Format::Text => {
-                say!("{}", tuning.to_string().trim_end());
+                say!("{}", judged.to_string().trim_end());
                 if let Some(best) = &tuning.best {
                     say!("  {}{}", tuning.command(best), self.run_flags(trial));
                 }

@@ -38,7 +38,7 @@ pub use conditions::{conditions, this_program};
 pub use live_run::{LiveOptions, LiveRun};
 pub use search::{Proposal, SearchResults};
 pub use space::{Dimension, Space, SpaceError};
-pub use verdict::TargetVerdict;
+pub(crate) use verdict::{JudgedTuning, TargetVerdict, judge};
 
 use confirm::confirm;
 use search::{Search, SearchBudget};
@@ -177,12 +177,6 @@ pub struct Tuning {
     pub now_p99_ns: Option<f64>,
     /// The disturbances of the side-by-side blocks.
     pub disturbed: Vec<String>,
-    /// The verdict on the latency target, if there is one. Unless it is met, there is no `best`.
-    #[serde(default)]
-    pub target_verdict: Option<TargetVerdict>,
-    /// The reason why the latency target is not met, if it is not.
-    #[serde(default)]
-    pub unmet: Option<String>,
 }
 
 /// An error that prevents tuning.
@@ -235,8 +229,6 @@ pub fn tune(
         stands: None,
         now_p99_ns: searched.base.as_ref().and_then(|base| missed_p99_ns(trial, base)),
         disturbed: Vec::new(),
-        target_verdict: None,
-        unmet: None,
     };
     if searched.finalists.is_empty() {
         tuning.stands = Some(nothing_better_message(simulated.is_some()));
@@ -244,7 +236,6 @@ pub fn tune(
         let left = options.budget.saturating_sub(started.elapsed());
         confirm(trial, &space, &searched.finalists, options, left, &mut tuning)?;
     }
-    verdict::judge(trial, options, &mut tuning)?;
     Ok(tuning)
 }
 

@@ -80,8 +80,6 @@ fn tuning() -> Tuning {
         stands: None,
         now_p99_ns: None,
         disturbed: vec!["3 blocks: threads waited for a core during".into()],
-        target_verdict: None,
-        unmet: None,
     }
 }
 

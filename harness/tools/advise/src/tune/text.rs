@@ -6,11 +6,30 @@ use crate::measured::setting_owner;
 use consensus_bench_process::output::with_own_command;
 use protocol_core::Operation;
 
-use super::{Finalist, ProposedSetting, TargetVerdict, Tuning};
+use super::{Finalist, JudgedTuning, ProposedSetting, TargetVerdict, Tuning};
 use crate::trial::{SettingValues, TrialVerdict};
 
 impl Display for Tuning {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
+        let reason = self.now_p99_ns.and(self.stands.as_deref());
+        self.write(f, reason.map(|reason| ("is missed", reason)))
+    }
+}
+
+impl Display for JudgedTuning {
+    fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
+        let how = match self.target_verdict {
+            Some(TargetVerdict::Unreachable) => "is unreachable",
+            Some(TargetVerdict::NotJudged) => "was not judged",
+            _ => "is missed",
+        };
+        self.tuning.write(f, self.unmet.as_deref().map(|reason| (how, reason)))
+    }
+}
+
+impl Tuning {
+    /// Writes the results. `unmet` says how and why the target is not met.
+    fn write(&self, f: &mut Formatter<'_>, unmet: Option<(&str, &str)>) -> std::fmt::Result {
         let target = self.target.as_ref().map_or_else(String::new, |target| format!(", {target}"));
         let goal = self.goal.name();
         let load = &self.load;
@@ -35,16 +54,16 @@ impl Display for Tuning {
         if let Some((target, p99_ns)) = missed {
             writeln!(f, "  the current settings miss {target}: p99 is {:.3} ms", p99_ns / 1e6)?;
         }
-        match (&self.best, &self.stands) {
-            (Some(best), _) => match missed {
+        match (&self.best, self.target.as_ref().zip(unmet), &self.stands) {
+            (Some(best), ..) => match missed {
                 Some((target, _)) => {
                     writeln!(f, "Meets {target}, on fresh blocks: {}", describe_finalist(best))?
                 }
                 None => writeln!(f, "Better, on fresh blocks: {}", describe_finalist(best))?,
             },
-            (None, _) if self.unmet.is_some() => writeln!(f, "{}", self.describe_unmet())?,
-            (None, Some(why)) => writeln!(f, "Keeping current settings: {why}.")?,
-            (None, None) => writeln!(f, "Keeping current settings.")?,
+            (None, Some((target, (how, reason))), _) => writeln!(f, "{target} {how}: {reason}.")?,
+            (None, None, Some(why)) => writeln!(f, "Keeping current settings: {why}.")?,
+            (None, None, None) => writeln!(f, "Keeping current settings.")?,
         }
         for ProposedSetting { name, .. } in self.best.iter().flat_map(|best| &best.changes) {
             if let Some(owner) = setting_owner(name) {
@@ -55,18 +74,6 @@ impl Display for Tuning {
             writeln!(f, "  * disturbed {what} (these blocks are not counted)")?;
         }
         Ok(())
-    }
-}
-
-impl Tuning {
-    fn describe_unmet(&self) -> String {
-        let how = match self.target_verdict {
-            Some(TargetVerdict::Unreachable) => "is unreachable",
-            Some(TargetVerdict::NotJudged) => "was not judged",
-            _ => "is missed",
-        };
-        let [target, reason] = [&self.target, &self.unmet].map(|text| text.as_deref().unwrap_or_default());
-        format!("{target} {how}: {reason}.")
     }
 
     /// Returns the previous settings combined with a finalist's changes.

@@ -9,8 +9,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_USAGE};
 use consensus_bench_run::run::RunError;
 use consensus_bench_table::quantity::{count, in_unit};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::{TuneError, TuneOptions, Tuning};
 use crate::trial::{LoadKind, P99Target, Sample, SettingValues, Trial, TrialError};
@@ -32,9 +31,9 @@ const SHORTFALL_SHARE: f64 = 0.01;
 const EVEN_RESPONSES: f64 = 1.5;
 
 /// The verdict on a latency target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum TargetVerdict {
+pub(crate) enum TargetVerdict {
     /// The result meets the target.
     Met,
     /// The result misses the target.
@@ -56,6 +55,17 @@ impl TargetVerdict {
     }
 }
 
+/// A tuning with the verdict on its target.
+#[derive(Debug, Serialize)]
+pub(crate) struct JudgedTuning {
+    #[serde(flatten)]
+    pub(crate) tuning: Tuning,
+    /// The verdict, if there is a target.
+    pub(crate) target_verdict: Option<TargetVerdict>,
+    /// The reason why the target is not met, if it is not.
+    pub(super) unmet: Option<String>,
+}
+
 /// Returns whether commits stayed below the offered rate for `seconds`, by more than three standard deviations of
 /// Poisson arrivals explain.
 pub(super) fn falls_behind(offered_per_s: f64, commits_per_s: f64, seconds: f64) -> bool {
@@ -69,8 +79,14 @@ pub(super) fn overload_words(commits_per_s: f64) -> String {
 }
 
 /// Judges the settings that a tuning ends with. Unless they meet the target, the tuning proposes nothing.
-pub(super) fn judge(trial: &Trial, options: &TuneOptions, tuning: &mut Tuning) -> Result<(), TuneError> {
-    let Some(target) = trial.target else { return Ok(()) };
+pub(crate) fn judge(
+    trial: &Trial,
+    options: &TuneOptions,
+    mut tuning: Tuning,
+) -> Result<JudgedTuning, TuneError> {
+    let Some(target) = trial.target else {
+        return Ok(JudgedTuning { tuning, target_verdict: None, unmet: None });
+    };
     let changes = tuning.best.iter().flat_map(|best| &best.changes);
     let settings: SettingValues = changes.map(|change| (change.name.clone(), change.to)).collect();
     let block = LongBlock::of(trial, options.block);
@@ -88,12 +104,12 @@ pub(super) fn judge(trial: &Trial, options: &TuneOptions, tuning: &mut Tuning) -
     if verdict == TargetVerdict::Met && tuning.best.is_none() && tuning.now_p99_ns.is_some() {
         (verdict, reason) = (TargetVerdict::Missed, "the current settings meet it only at times".into());
     }
-    tuning.target_verdict = Some(verdict);
+    let mut unmet = None;
     if verdict != TargetVerdict::Met {
         tuning.best = None;
-        tuning.unmet = Some([reason].into_iter().chain(tuning.stands.clone()).collect::<Vec<_>>().join("; "));
+        unmet = Some([reason].into_iter().chain(tuning.stands.clone()).collect::<Vec<_>>().join("; "));
     }
-    Ok(())
+    Ok(JudgedTuning { tuning, target_verdict: Some(verdict), unmet })
 }
 
 /// A block that is long enough to show a backlog.

@@ -83,9 +83,8 @@ fn overloaded_at_per_s(steps: &[LiveStep], interval_s: f64) -> Option<f64> {
     let per_s = settled.iter().map(|step| step.interval.throughput_per_s * interval_s).sum::<f64>() / seconds;
     // The requests that are left over wait ever longer, or else they fail.
     let left_over_s = (1.0 - per_s / first.rate_per_s) * seconds;
-    let waits = last.interval.response_ns_p50 - first.interval.response_ns_p50 > left_over_s * 1e9 / 2.0;
-    let commits: f64 = settled.iter().map(|step| step.commits).sum();
-    let fails = falls_behind(first.rate_per_s, commits / seconds, seconds);
+    let waits = last.backlog_ns - first.backlog_ns > left_over_s * 1e9 / 2.0;
+    let fails = last.interval.success < 1.0;
     (falls_behind(first.rate_per_s, per_s, seconds) && (waits || fails)).then_some(per_s)
 }
 
@@ -117,8 +116,15 @@ mod tests {
                 throughput_per_s: rate_per_s.min(capacity_per_s),
                 response_ns_p50: response_ns,
                 response_ns_p99: response_ns,
+                success: 1.0,
             };
-            LiveStep { interval, rate_per_s, commits: rate_per_s * INTERVAL_S, spent: Default::default() }
+            LiveStep {
+                interval,
+                rate_per_s,
+                commits: rate_per_s * INTERVAL_S,
+                spent: Default::default(),
+                backlog_ns: response_ns,
+            }
         };
         Course::new(
             LiveRecord { steps: (0..60).map(step).collect(), disturbed: None },
