@@ -358,7 +358,11 @@ impl Experiment {
         let check = |&answer: &KnownAnswer| AnswerCheck {
             answer,
             measured: row.number(answer.metric).or_else(|| of_cell(answer.metric)),
-            disturbed: row.disturbed.clone(),
+            // A busy machine excuses no wrong size, but it may leave one unmeasured.
+            disturbed: match row.metric(answer.metric) {
+                Some(size) if size.unit == "bytes" => Vec::new(),
+                _ => row.disturbed.clone(),
+            },
         };
         self.answers.iter().map(check).collect()
     }
