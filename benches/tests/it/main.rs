@@ -52,6 +52,7 @@ mod report;
 mod restarts;
 mod series;
 #[cfg(target_os = "linux")]
+mod sharing;
 mod sizes;
 mod stalls;
 mod summaries;

@@ -33,6 +33,7 @@ pub mod row {
     pub use crate::results::row::*;
 }
 pub mod scenario;
+pub mod sharing;
 pub mod stored;
 pub mod summary;
 pub mod task;

@@ -6,8 +6,9 @@
 use std::path::{Path, PathBuf};
 
 use super::{EXACT_BASELINE, NamedRuns, Store, StoreError, folder_error, is_safe_name, list_names};
-use consensus_bench_data::files;
+use consensus_bench_data::files::{self, FileError};
 use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::sharing::shared;
 use consensus_bench_data::text::offer;
 
 /// A baseline that [`Store::load_baseline`] finds.
@@ -73,7 +74,8 @@ impl Store {
         Ok(found)
     }
 
-    /// Copies a local baseline to this machine's committed baselines, and returns the files written.
+    /// Copies a local baseline to this machine's committed baselines, without what is private, and returns the files
+    /// written.
     pub fn promote(&self, name: &str) -> Result<Vec<PathBuf>, StoreError> {
         check_name(name)?;
         let committed = self.committed_baselines().ok_or(StoreError::NoWorkspace)?.join(name);
@@ -82,19 +84,24 @@ impl Store {
             return Err(self.unknown_baseline(name));
         }
         // Check all rows before copying the first one.
-        let rows = paths.iter().map(|path| self.read_own_row(path)).collect::<Result<Vec<_>, _>>()?;
+        let rows = paths.iter().map(|path| self.read_to_commit(path)).collect::<Result<Vec<_>, _>>()?;
         let copies: Vec<PathBuf> =
             paths.iter().filter_map(|path| path.file_name()).map(|name| committed.join(name)).collect();
         copies.iter().zip(&rows).try_for_each(|(copy, row)| write_row(copy, row))?;
         Ok(copies)
     }
 
-    /// Reads a row and checks that this machine measured it, because the committed folder is named after the machine.
-    fn read_own_row(&self, path: &Path) -> Result<Run, StoreError> {
+    /// Reads a row in its shared form, and checks that this machine measured it, because the committed folder is named
+    /// after the machine.
+    fn read_to_commit(&self, path: &Path) -> Result<Run, StoreError> {
         let row = read_row(path)?;
         let measured_on = &row.manifest.machine.fingerprint;
         if *measured_on == self.fingerprint {
-            return Ok(row);
+            let refused = |error: serde_json::Error| FileError::NotReadableBack {
+                path: path.into(),
+                reason: error.to_string(),
+            };
+            return Ok(shared(&row).map_err(refused)?);
         }
         Err(StoreError::OtherMachine {
             path: path.into(),

@@ -4,6 +4,7 @@ use consensus_bench_data::escape::printable;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::reason_not_to_compare;
 use consensus_bench_data::row::RowOfRun;
+use consensus_bench_data::sharing::{HIDDEN_HOOK, shared_json};
 use consensus_bench_data::task::{TaskDifference, difference, links_of};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -61,10 +62,19 @@ fn check_same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
 /// them.
 pub(super) fn target_and_hook_notes(a: &Plan, b: &Plan) -> Vec<String> {
     let target = |plan: &Plan| json!({ "target": plan.target });
-    let hooks = |plan: &Plan| json!({ "hooks": plan.hooks });
-    let differences =
-        [check_equal("scenario", &target(a), &target(b)), check_equal("scenario", &hooks(a), &hooks(b))];
+    let differences = [check_equal("scenario", &target(a), &target(b)), check_same_hooks(a, b)];
     differences.into_iter().filter_map(Result::err).collect()
+}
+
+/// Checks that two plans have the same hooks. The error quotes no command, because pages and comments show it.
+fn check_same_hooks(a: &Plan, b: &Plan) -> Result<(), String> {
+    let [of_a, of_b] = [a, b].map(|plan| shared_json(&json!({ "hooks": plan.hooks })).unwrap_or_default());
+    check_equal("scenario", &of_a, &of_b)?;
+    let [of_a, of_b] = [a, b].map(|plan| plan.hooks.pre.iter().chain(&plan.hooks.post));
+    if of_a.zip(of_b).any(|(a, b)| a != b && a != HIDDEN_HOOK && b != HIDDEN_HOOK) {
+        return Err("scenario differs: a hook has another command".into());
+    }
+    Ok(())
 }
 
 /// Checks that two plans measure the same thing, as far as their stored scenarios show. The error describes the first

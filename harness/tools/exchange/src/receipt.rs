@@ -4,7 +4,6 @@
 mod check;
 mod comparison;
 mod file;
-mod paths;
 #[cfg(test)]
 mod tests;
 mod verdicts;
@@ -24,6 +23,7 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{Class, Manifest, Metric, NumberKind, Outcome, Qualified, Safety};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::scenario::Hooks;
+use consensus_bench_data::sharing::shared;
 use consensus_bench_data::stored::StoredWork;
 
 /// The metrics whose ratios between interleaved protocols should be reproducible on other machines.
@@ -104,10 +104,9 @@ impl Receipt {
         let mut manifest = run.manifest.clone();
         manifest.command.truncate(1);
         let rows = run.rows.iter().map(|row| ReceiptRow::from_row(row, &run.rows)).collect();
-        let mut receipt =
-            Receipt { run_id: run.run_id.clone(), manifest, lock_file: None, program: None, rows };
-        receipt.strip_absolute_paths();
-        receipt
+        let receipt = Receipt { run_id: run.run_id.clone(), manifest, lock_file: None, program: None, rows };
+        // Only a number that JSON can't hold fails here, and no stored run has one.
+        shared(&receipt).unwrap_or(receipt)
     }
 }
 

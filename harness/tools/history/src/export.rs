@@ -65,8 +65,7 @@ impl History {
             ExportFormat::Json => {
                 let mut before = "[";
                 self.each_entry(filter, |entry| -> Result<(), E> {
-                    let text =
-                        serde_json::to_string_pretty(&entry.with_plan()).map_err(HistoryError::from)?;
+                    let text = entry.with_plan().shared_text().map_err(HistoryError::from)?;
                     // JSON strings contain no literal line breaks, so indenting this way is safe.
                     write(&format!("{before}\n  {}", text.replace('\n', "\n  ")))?;
                     before = ",";

@@ -3,6 +3,7 @@
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::Row;
+use consensus_bench_data::sharing::shared;
 use consensus_bench_data::stored::{RunPlans, StoredWork};
 use consensus_bench_store::{RESULTS_FILE, Store};
 use rusqlite::OptionalExtension;
@@ -18,6 +19,15 @@ pub struct PlannedEntry {
     /// The entry's events or sizes, if its scenario does not describe them.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<StoredWork>,
+}
+
+impl PlannedEntry {
+    /// Returns the entry's JSON without what is private.
+    pub(super) fn shared_text(mut self) -> serde_json::Result<String> {
+        self.entry.row = shared(&self.entry.row)?;
+        self.plan = shared(&self.plan)?;
+        serde_json::to_string_pretty(&self)
+    }
 }
 
 impl Entry {

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use crate::export::{ToolFormat, export};
 use clap::Args;
 use consensus_bench_data::files::{file_name, is_written_into, write_atomically};
+use consensus_bench_data::sharing::shared_json;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_USAGE};
 use consensus_bench_process::output::{note, say};
 use serde_json::json;
@@ -70,7 +71,7 @@ impl Export {
             .map_err(|reason| Failure::usage(format!("--mcp-argument: {reason}")))?;
         let keep_for = age("--mcp-keep-for", mcp_keep_for)?;
         let recorded = store().load(&self.run)?;
-        let entries = memory::entries(&recorded.runs, mcp_namespace, keep_for, &names);
+        let entries = shared_json(&memory::entries(&recorded.runs, mcp_namespace, keep_for, &names))?;
         let order = json!({ "command": command, "tool": mcp_tool, "arguments": entries });
         mcp::store(&order.to_string())
     }

@@ -17,6 +17,7 @@ use clap::ValueEnum;
 use consensus_bench_data::results::reason_not_to_compare;
 use consensus_bench_data::results::{self, Metric, NumberKind};
 use consensus_bench_data::row::Row;
+use consensus_bench_data::sharing::shared_text;
 use consensus_bench_store::NamedRuns;
 use thiserror::Error;
 
@@ -124,12 +125,13 @@ impl ExportedNumber<'_> {
 /// format needs two files, their names are derived from it.
 pub fn export(recorded: &NamedRuns, format: ToolFormat, output: &Path) -> Result<Export, ExportError> {
     let (numbers, mut left_out, disturbed) = collect_numbers(recorded)?;
-    let (files, unfit) = match format {
+    let (mut files, unfit) = match format {
         ToolFormat::Bencher => bencher::files(&numbers, output)?,
         ToolFormat::ActionBenchmark => action_benchmark::files(&numbers, output)?,
         ToolFormat::Critcmp => critcmp::files(&numbers, output)?,
         ToolFormat::OpenMetrics => open_metrics::files(&numbers, output),
     };
+    files.iter_mut().for_each(|file| file.text = shared_text(&file.text));
     left_out.extend(unfit);
     if files.iter().all(|file| file.numbers == 0) {
         let of_noise =

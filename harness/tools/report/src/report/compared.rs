@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use consensus_bench_compare::{ComparedMetric, ComparedRow, Comparison, JudgedComparison, Verdict};
 use consensus_bench_data::results::{Class, Manifest};
+use consensus_bench_data::sharing::shared_command;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
@@ -183,7 +184,7 @@ fn manifest_facts(manifest: &Manifest) -> Facts {
     [
         ("commit", manifest.commit.clone().unwrap_or_else(|| "none".into())),
         ("consensus-bench", manifest.harness_version.clone()),
-        ("command", manifest.command.join(" ")),
+        ("command", shared_command(&manifest.command)),
         ("machine", format!("{} ({}, {} cores)", machine.fingerprint, machine.cpu_model, machine.cores)),
         ("system", format!("{}, kernel {}", machine.os, machine.kernel)),
         ("compiler", machine.rustc.clone()),

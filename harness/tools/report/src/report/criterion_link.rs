@@ -29,9 +29,13 @@ pub(super) fn read(folder: &Path) -> Result<Option<PathBuf>, FileError> {
     }
 }
 
-/// Renders the link to Criterion's `report` for a page that is written to `path`.
+/// Renders the link to Criterion's `report` for a page that is written to `path`. There is none if it would lead
+/// through the root folder, and so spell out a private path.
 pub(super) fn link(report: &Path, path: &Path) -> Option<Markup> {
     let folder = std::path::absolute(path).ok()?.parent()?.to_owned();
+    if folder.canonicalize().ok()?.components().nth(1) != report.canonicalize().ok()?.components().nth(1) {
+        return None;
+    }
     let encoded = |&byte: &u8| match byte {
         _ if byte.is_ascii_alphanumeric() || b"/.-_".contains(&byte) => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),

@@ -1,6 +1,7 @@
 //! Exports the data of every chart for other tools: CSV with a line for each point, and JSON with everything.
 
 use consensus_bench_data::escape::for_spreadsheets;
+use consensus_bench_data::sharing::shared_text;
 
 use super::charts::chart::{Card, ChartData, View};
 use super::charts::{cards, svg::shown};
@@ -11,7 +12,7 @@ const NO_POINT_LIMIT: usize = usize::MAX;
 
 /// Serializes all charts as one JSON document.
 pub fn json(material: &Material) -> Result<String, serde_json::Error> {
-    serde_json::to_string_pretty(&cards(material, NO_POINT_LIMIT))
+    serde_json::to_string_pretty(&cards(material, NO_POINT_LIMIT)).map(|json| shared_text(&json))
 }
 
 /// Returns the names and contents of two files for each chart: `NAME.csv` and `NAME.json`.
@@ -25,7 +26,7 @@ pub fn files(material: &Material) -> Result<Vec<(String, String)>, serde_json::E
             files.push((format!("{name}.json"), serde_json::to_string_pretty(&view.chart)?));
         }
     }
-    Ok(files)
+    Ok(files.into_iter().map(|(name, text)| (name, shared_text(&text))).collect())
 }
 
 /// Returns the file name for a view. The index distinguishes names that differ only in punctuation.

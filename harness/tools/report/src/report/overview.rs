@@ -9,6 +9,7 @@ use consensus_bench_data::metric;
 use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::results::Number;
 use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::sharing::shared_command;
 use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_history::timestamp;
 use consensus_bench_table::{Cell, Table, quantity};
@@ -297,7 +298,7 @@ fn run_manifest(run: &Run) -> Markup {
         ("run", run.run_id.clone()),
         ("started", format_utc_time(run.started_unix_s)),
         ("complete", if run.complete { "yes".into() } else { "no".into() }),
-        ("command", manifest.command.join(" ")),
+        ("command", shared_command(&manifest.command)),
         ("commit", manifest.commit.clone().unwrap_or_else(|| "none".into())),
         ("consensus-bench", manifest.harness_version.clone()),
         (

@@ -1,8 +1,10 @@
 //! The HTML page: one file that includes its styles, script and pictures, and makes no network requests.
 
+use std::borrow::Cow;
 use std::path::Path;
 
 use consensus_bench_compare::Comparison;
+use consensus_bench_data::sharing::{self, shared_text};
 use consensus_bench_judge::report::Report;
 use consensus_bench_profile::growing;
 use consensus_bench_run::workloads::growth::Growth;
@@ -37,6 +39,7 @@ pub fn page(material: &Material) -> String {
 
 /// Renders a [`page`] whose links work if it is written to `path`.
 pub fn page_at(material: &Material, path: &Path) -> String {
+    let material = &*with_shared_topologies(material);
     let story = RunSummary::of(material);
     let has_summary = is_by_family(material);
     let tables = brief::section(material);
@@ -108,6 +111,7 @@ pub fn growth_page(all: &[Growth], times: Option<&Table>, criterion: Option<&Pat
 
 /// Renders the page that compares the base `a` with the head `b`.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
+    let (a, b) = (&*with_shared_topologies(a), &*with_shared_topologies(b));
     let conclusion = compared::conclusion(b, comparison);
     let profiled = profiles::differences(a, b);
     let drawn_a = a.comparable_to(b);
@@ -182,6 +186,22 @@ fn section(id: &'static str, title: &'static str, body: impl Into<Option<Markup>
     Section { id, title, body: body.into() }
 }
 
+/// Returns the material with the shared names of its topology files. Headings show them, and in a sentence nothing tells
+/// where a path with spaces ends.
+fn with_shared_topologies(material: &Material) -> Cow<'_, Material> {
+    if !material.runs.iter().flat_map(|run| run.manifest.topologies.keys()).any(|name| name.starts_with('/'))
+    {
+        return Cow::Borrowed(material);
+    }
+    let runs = material.runs.iter().map(|run| sharing::shared(run).unwrap_or_else(|_| run.clone())).collect();
+    Cow::Owned(Material { runs, ..material.clone() })
+}
+
+/// Returns markup without private paths, because a page is passed on.
+fn shared(markup: &Markup) -> Markup {
+    PreEscaped(shared_text(&markup.0))
+}
+
 fn document(title: &str, heading: Markup, sections: &[Section], looks: &Appearances) -> String {
     let shown: Vec<(&Section, &Markup)> =
         sections.iter().filter_map(|section| Some((section, section.body.as_ref()?))).collect();
@@ -196,14 +216,14 @@ fn document(title: &str, heading: Markup, sections: &[Section], looks: &Appearan
                 meta http-equiv="Content-Security-Policy"
                     content=(CONTENT_SECURITY_POLICY);
                 link rel="icon" href="data:,";
-                title { (title) }
+                title { (shared_text(title)) }
                 style { (PreEscaped(STYLE)) }
             }
             body {
                 a.skip href="#main" { "To the results" }
                 (definitions())
                 (figures::hatch_patterns())
-                header { (heading) }
+                header { (shared(&heading)) }
                 @if shown.len() > 2 {
                     nav aria-label="Sections" {
                         ul {
@@ -216,7 +236,7 @@ fn document(title: &str, heading: Markup, sections: &[Section], looks: &Appearan
                     @for (section, body) in &shown {
                         section id=(section.id) aria-labelledby={ (section.id) "-title" } {
                             h2 id={ (section.id) "-title" } { (section.title) }
-                            (body)
+                            (shared(body))
                         }
                     }
                 }

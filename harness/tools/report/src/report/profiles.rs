@@ -1,10 +1,14 @@
 //! The section on profiles: flame graphs, and the differences between two profiles of the same work. Each graph is an
 //! SVG with its own script, so it is embedded in a sandboxed frame.
 
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use consensus_bench_process::output::with_own_command;
 use consensus_bench_profile::{ComparedCost, CostChange, Difference, difference};
+use consensus_bench_store::Store;
 use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};
 
@@ -84,13 +88,20 @@ pub(super) fn comparison_section(
 
 fn profile_card(profile: &RunProfile, side: &str, embedded: bool) -> Markup {
     let title = format!("{side}flame graph of {}", profile.profile.attribution.name());
-    let path = profile.profile.files.flame_graph();
+    let path = from_run_folder(&profile.profile.files.flame_graph());
     html! {
         article.card.wide {
             h3 { (title) }
             @if embedded { (sandboxed_frame(&title, &profile.svg)) } @else { (too_large_note(&path.display().to_string())) }
         }
     }
+}
+
+/// Returns a path from the name of its run's folder on, or all of it if it is in none.
+fn from_run_folder(path: &Path) -> PathBuf {
+    let run =
+        path.ancestors().find(|folder| folder.file_name().and_then(OsStr::to_str).is_some_and(Store::is_run));
+    run.and_then(|run| path.strip_prefix(run.parent()?).ok()).unwrap_or(path).into()
 }
 
 fn difference_card(one: &ProfileDifference, embedded: bool) -> Markup {

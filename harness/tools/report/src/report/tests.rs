@@ -165,11 +165,13 @@ fn many_protocols_with_long_runs_still_fit() {
     let mut material = samples::material_from_results("many", run);
     let svg = "x".repeat(MOST_BYTES);
     let home = tempfile::tempdir().unwrap();
-    material.profiles = vec![RunProfile { svg, ..samples::profile(home.path(), 30) }];
+    let folder = home.path().join("20261121T114500.123Z-many");
+    std::fs::create_dir(&folder).unwrap();
+    material.profiles = vec![RunProfile { svg, ..samples::profile(&folder, 30) }];
     let page = page(&material);
     assert!(page.len() <= MOST_BYTES, "{}", page.len());
-    let place = home.path().join("flamegraph.svg").display().to_string();
-    assert!(page.contains("The flame graph would make this page too large") && page.contains(&place));
+    let place = "<code>20261121T114500.123Z-many/flamegraph.svg";
+    assert!(page.contains("The flame graph would make this page too large") && page.contains(place));
 }
 
 /// Returns material with as many protocols, scenarios, faults and cluster sizes as a whole `cargo bench` has.

@@ -15,6 +15,7 @@ use std::path::Path;
 use clap::ValueEnum;
 use consensus_bench_compare::view;
 use consensus_bench_data::files::{FileError, write_atomically};
+use consensus_bench_data::sharing::shared_text;
 use thiserror::Error;
 
 use crate::report::Report;
@@ -50,13 +51,13 @@ pub enum OutputError {
     File(#[from] FileError),
 }
 
-/// Renders a report in the given format, with a trailing line break.
+/// Renders a report in the given format, with a trailing line break. The forms that are published have no private paths.
 pub fn render(report: &Report, format: OutputFormat) -> Result<String, OutputError> {
     let mut text = match format {
         OutputFormat::Text => view::screen(report),
-        OutputFormat::Markdown => markdown::markdown(report),
+        OutputFormat::Markdown => shared_text(&markdown::markdown(report)),
         OutputFormat::Json => json(&report.into())?,
-        OutputFormat::Junit => junit::junit(report)?,
+        OutputFormat::Junit => shared_text(&junit::junit(report)?),
     };
     if !text.ends_with('\n') {
         text.push('\n');

@@ -6,6 +6,7 @@ use clap::ValueEnum;
 use consensus_bench_compare::view::Value;
 use consensus_bench_compare::view::words::sanitize;
 use consensus_bench_data::files::{FileError, write_atomically};
+use consensus_bench_data::sharing::shared_text;
 use consensus_bench_table::Table;
 
 use super::markdown::text;
@@ -30,7 +31,7 @@ pub enum ProofFormat {
 pub fn render_proof(proof: &Proof, format: ProofFormat) -> Result<String, serde_json::Error> {
     Ok(match format {
         ProofFormat::Text => paragraph(proof),
-        ProofFormat::Markdown => markdown(proof),
+        ProofFormat::Markdown => shared_text(&markdown(proof)),
         ProofFormat::Json => serde_json::to_string_pretty(&ReleasedProof::from(proof))? + "\n",
     })
 }
