@@ -1,6 +1,6 @@
 //! The one place where files and folders are removed.
 
-use std::fs;
+use std::fs::{self, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -29,10 +29,10 @@ pub fn remove(path: &Path, proof: Proof) -> io::Result<()> {
             "nothing shows that consensus-bench has made this, so it was left alone; move it or remove it";
         return unless_missing(path.symlink_metadata().and(Err(io::Error::other(why))));
     };
-    record
-        .file
-        .try_lock()
-        .map_err(|_| io::Error::other("another command uses it; wait for that one to end"))?;
+    // A file system without locks is no reason to fail.
+    if matches!(record.file.try_lock(), Err(TryLockError::WouldBlock)) {
+        return Err(io::Error::other("another command uses it; wait for that one to end"));
+    }
     remove_recorded(&record)
 }
 
@@ -45,8 +45,11 @@ pub fn remove_leftovers(folder: &Path) {
         if record.kind == Kind::Lasting {
             continue;
         }
-        if Record::of(&record.thing).is_some_and(|own| own.kind == Kind::Temporary) {
-            remove(&record.thing, Proof::Record).ok();
+        if let Some(own) = Record::of(&record.thing)
+            && own.kind == Kind::Temporary
+            && own.file.try_lock().is_ok()
+        {
+            remove_recorded(&own).ok();
         }
         if record.kind == Kind::Signpost && !path_beside(&record.thing).exists() {
             remove(&record.path, Proof::Known).ok();
