@@ -208,6 +208,17 @@ fn a_target_that_is_not_met_is_no_success_in_any_format() {
 }
 
 #[test]
+fn adapt_meets_no_target_above_the_capacity_however_lax() {
+    let tune = "tune raft-rs --file s.toml --scenario simulated --adapt --tunable max_size_per_msg_bytes";
+    let output = place_of_the_guide().run(&format!("{tune} --rate 10300 --target p99<990ms"));
+    let told = text(&output.stdout);
+    assert!(
+        output.status.code() == Some(2) && told.contains("overloaded") && !told.contains("Keep"),
+        "{told}"
+    );
+}
+
+#[test]
 fn a_load_that_exceeds_the_memory_is_refused_with_its_size() {
     let tune = "tune raft-rs --file s.toml --scenario simulated --target p99<20ms --rate 1000000";
     let error =

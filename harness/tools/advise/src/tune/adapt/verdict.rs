@@ -1,6 +1,7 @@
 //! Judges the runs of an adaptation against the latency target.
 
-use consensus_bench_run::run::LiveStep;
+use consensus_bench_run::run::{LiveInterval, LiveStep};
+use consensus_bench_stats::median;
 use consensus_bench_table::quantity::{count, in_unit};
 use serde::Serialize;
 
@@ -74,18 +75,37 @@ pub(super) fn verdict_on(
     }
 }
 
-/// Returns the commits per second in the second half of a phase, if a backlog grows in it. Such a run would miss any target
-/// if it went on.
+/// Returns the commits per second of a phase in which the cluster falls behind its load. Such a run would miss any target if
+/// it went on.
 fn overloaded_at_per_s(steps: &[LiveStep], interval_s: f64) -> Option<f64> {
-    let settled = second_half(steps);
-    let (first, last) = (settled.first()?, settled.last()?);
-    let seconds = settled.len() as f64 * interval_s;
-    let per_s = settled.iter().map(|step| step.interval.throughput_per_s * interval_s).sum::<f64>() / seconds;
-    // The requests that are left over wait ever longer, or else they fail.
-    let left_over_s = (1.0 - per_s / first.rate_per_s) * seconds;
-    let waits = last.backlog_ns - first.backlog_ns > left_over_s * 1e9 / 2.0;
-    let fails = last.interval.success < 1.0;
-    (falls_behind(first.rate_per_s, per_s, seconds) && (waits || fails)).then_some(per_s)
+    rate_under_growing_backlog(steps, interval_s)
+        .or_else(|| rate_under_failures(second_half(steps), interval_s))
+}
+
+/// Returns the rate that explains a p99 which rises in each quarter of a phase. Commits come in bursts under a backlog, so
+/// their own number says less.
+fn rate_under_growing_backlog(steps: &[LiveStep], interval_s: f64) -> Option<f64> {
+    let length = steps.len() / 4;
+    let of_quarters = |of: fn(&LiveInterval) -> f64| -> Option<Vec<f64>> {
+        let values = |quarter: &[LiveStep]| quarter.iter().map(|step| of(&step.interval)).collect::<Vec<_>>();
+        steps.chunks(length.max(1)).take(4).map(|quarter| median(&mut values(quarter))).collect()
+    };
+    let [first, second, third, last] = of_quarters(|one| one.response_ns_p99)?[..] else { return None };
+    let values = of_quarters(|one| one.value)?;
+    // A larger value, such as a longer linger, can raise the p99 by itself.
+    let rises = first < second && second < third && third < last && values[3] <= values[1];
+    let seconds = 2.0 * length as f64 * interval_s;
+    let per_s = steps[0].rate_per_s / (1.0 + (last - second) / 1e9 / seconds);
+    (rises && falls_behind(steps[0].rate_per_s, per_s, seconds)).then_some(per_s)
+}
+
+/// Returns the rate of a cluster whose backlog has reached the timeout, so that the requests above its capacity fail.
+fn rate_under_failures(settled: &[LiveStep], interval_s: f64) -> Option<f64> {
+    let intervals = settled.len() as f64;
+    let per_s = settled.iter().map(|step| step.rate_per_s * step.interval.success).sum::<f64>() / intervals;
+    // A stall fails the requests of only a few intervals.
+    let is_lasting = 2 * settled.iter().filter(|step| step.interval.success < 1.0).count() > settled.len();
+    (is_lasting && falls_behind(settled.first()?.rate_per_s, per_s, intervals * interval_s)).then_some(per_s)
 }
 
 fn steps_of_phases(run: &Course) -> impl Iterator<Item = &[LiveStep]> {
@@ -98,7 +118,7 @@ fn second_half(steps: &[LiveStep]) -> &[LiveStep] {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_run::run::{LiveInterval, LiveRecord};
+    use consensus_bench_run::run::LiveRecord;
 
     use super::super::course::Cost;
     use super::*;
