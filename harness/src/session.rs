@@ -41,6 +41,7 @@ use consensus_bench_run::admission::Admission;
 use consensus_bench_run::hooks;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::typed_arguments;
+use consensus_bench_run::run::estimate_capacity;
 use consensus_bench_run::settle::scaled_job_of;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::suite::Suite;
@@ -298,7 +299,9 @@ impl Session {
     pub(crate) fn scaled_job(&self, protocol: &Registration, plan: &Plan) -> Job {
         let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.rows);
         let mut earlier = rows.filter(|row| row.protocol == protocol.name && row.plan.name == plan.name);
-        scaled_job_of(protocol, plan, earlier.next_back().map(|row| &row.plan), &self.store.home)
+        // A cluster that fails its probe fails again in the run, which reports the reason.
+        let estimate = |job: &Job, enough_per_s| estimate_capacity(job, enough_per_s, &self.store.home).ok();
+        scaled_job_of(protocol, plan, earlier.next_back().map(|row| &row.plan), estimate)
     }
 
     pub(crate) fn steps(&self) -> &Steps {

@@ -170,6 +170,7 @@ fn the_cost_of_adapting_counts_commits_that_end_after_their_interval() {
     let found = place_of_the_guide().json("tune raft-rs --file s.toml --scenario simulated --adapt --target p99<20ms --rate 500 --tunable linger_us --interval-duration 10ms --format json");
     // Each of the three replicas flushes a command at most once.
     assert!(found["defaults"]["cost"].as_f64().unwrap() <= 3.0, "{}", found["defaults"]);
+    assert_eq!(found["intervals"][1]["from_s"], 0.04, "a shorter interval would hide every miss");
 }
 
 #[test]

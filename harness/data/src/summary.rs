@@ -2,7 +2,6 @@
 //! exported to programs.
 
 use std::sync::LazyLock;
-use std::time::Duration;
 
 use crate::metric::{self, Key, Part};
 use crate::plan::{Lifespan, Work};
@@ -18,10 +17,6 @@ pub static AVAILABILITY: LazyLock<Key> = LazyLock::new(|| after_leader_crash(met
 pub static ON_TIME: LazyLock<Key> = LazyLock::new(|| after_leader_crash(metric::ON_TIME_RATIO));
 /// The longest delay with which an answer is on time. It counts from the median response time before the fault.
 pub const ON_TIME_DELAY_MS: u64 = 100;
-
-/// The virtual time within which an update of a closed loop must reach every replica. It is longer than any repair on any of
-/// the topologies, and independent of the scenario's timeout, which is for real time.
-pub const SPREAD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of commands after which memory is measured. It is fixed, because most protocols retain data for every
 /// command for a while.

@@ -151,6 +151,7 @@ fn every_block_metric_is_read_from_the_blocks() {
     let fill = |mut row: Row, factor: f64| {
         for block in &mut row.phases[1].intervals {
             block.succeeded = (900.0 / factor) as u64;
+            block.answered = Some(block.succeeded);
             block.failed = block.sent - block.succeeded;
             block.p99_ns = (1e6 * factor) as u64;
             let per_commit = |cost: f64| (cost * factor * block.succeeded as f64) as u64;

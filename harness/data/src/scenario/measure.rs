@@ -1,5 +1,7 @@
 //! The settings of a measurement: the table `[scenario.measure]`, and the tables of faults and hooks.
 
+use std::time::Duration;
+
 use consensus_bench_load::ledger::MIN_SUCCESS_FOR_P99;
 use protocol_core::Behaviour;
 use schemars::JsonSchema;
@@ -132,6 +134,10 @@ fn is_zero(count: &usize) -> bool {
 }
 
 impl ExactPlan {
+    /// The virtual time within which an update of a closed loop must reach every replica. It is longer than any repair on any
+    /// of the topologies, and independent of the scenario's timeout, which is for real time.
+    pub const SPREAD_TIMEOUT: Duration = Duration::from_secs(10);
+
     /// Returns the number of requests that a closed loop of these clients counts: whole rounds, and at least ten. The
     /// round in flight at each end of the count is then a small part of it.
     pub fn closed_loop_requests(&self, clients: usize) -> u64 {

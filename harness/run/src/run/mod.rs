@@ -29,7 +29,7 @@ use thiserror::Error;
 pub use consensus_bench_data::plan::{generators, use_generators};
 pub use events::bears_faults;
 pub use live::{LiveInterval, LivePlan, LiveRecord, LiveStep, live_real, live_virtual};
-pub(crate) use real_time::capacity::estimate as estimate_capacity;
+pub use real_time::capacity::estimate as estimate_capacity;
 pub use real_time::check_operations;
 pub(crate) use real_time::open;
 pub(crate) use real_time::own_memory;

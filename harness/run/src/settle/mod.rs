@@ -14,14 +14,11 @@ pub mod resize;
 mod scale;
 pub mod shorten;
 
-use std::path::Path;
-
 use consensus_bench_data::plan::Plan;
 use protocol_core::{check_payload, check_size};
 
 use crate::deployed::deployed;
 use crate::job::{Job, Limits};
-use crate::run::estimate_capacity;
 use crate::suite::{Registration, SuiteError};
 
 /// Creates the job of a protocol under a plan, rounding cluster sizes up to sizes that the protocol supports.
@@ -51,12 +48,16 @@ impl Job {
     }
 }
 
-/// Creates the job with a load that suits the protocol, whose capacity is probed with logs in `folder`. A job that will
-/// be compared with a row gets the load of that row's `earlier` plan. A failure of the probe is ignored, because the
-/// cluster fails again in the run.
-pub fn scaled_job_of(one: &Registration, plan: &Plan, earlier: Option<&Plan>, folder: &Path) -> Job {
+/// Creates the job with a load that suits the protocol. `estimate` probes a job's capacity up to a rate that is enough. A
+/// job that will be compared with a row gets the load of that row's `earlier` plan.
+pub fn scaled_job_of(
+    one: &Registration,
+    plan: &Plan,
+    earlier: Option<&Plan>,
+    estimate: impl Fn(&Job, f64) -> Option<f64>,
+) -> Job {
     let probe = job_of(one, plan, Limits::default());
-    let capacity = |enough_per_s| estimate_capacity(&probe, enough_per_s, folder).ok();
+    let capacity = |enough_per_s| estimate(&probe, enough_per_s);
     let order = one.protocol.descriptor().order;
     settled_job(one, scale::scaled(probe.plan.clone(), plan, order, earlier, capacity), Limits::default())
 }

@@ -8,7 +8,7 @@ use crate::metric;
 use crate::results::declared::{Form, Kind};
 use crate::results::key::{Key, Part};
 use crate::results::{ExactCell, Metric};
-use crate::summary::SPREAD_TIMEOUT;
+use crate::scenario::ExactPlan;
 
 pub(super) const UNANSWERED: &str = "requests failed or ran into the client's time-out";
 
@@ -57,7 +57,7 @@ impl Number {
         let value = self.metric.value;
         let is_bound = match key.quantity().form {
             _ if key.has_quantity_of(metric::RESPONSE_NS_SD) => return self.into_absent(UNANSWERED),
-            _ if is_partial => value >= SPREAD_TIMEOUT.as_nanos() as f64,
+            _ if is_partial => value >= ExactPlan::SPREAD_TIMEOUT.as_nanos() as f64,
             Form::Percentile(below) => is_of_cell && success < f64::from(below) / 1e4,
             _ => is_among(&[metric::RESPONSE_NS_MEAN, metric::CLIENT_LATENCY_NS_MEAN]),
         };

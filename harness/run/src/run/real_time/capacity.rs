@@ -30,7 +30,7 @@ pub(super) fn estimate_after_ramp(job: &Job, folder: &Path, row: &mut Row) {
 }
 
 /// Doubles the load on one cluster until its commits stop growing, or reach `enough_per_s`.
-pub(crate) fn estimate(job: &Job, enough_per_s: f64, folder: &Path) -> Result<f64, RunError> {
+pub fn estimate(job: &Job, enough_per_s: f64, folder: &Path) -> Result<f64, RunError> {
     // The estimate can precede the first run, which would create the folder.
     std::fs::create_dir_all(folder).map_err(io("folder for logs in", folder))?;
     let stage = Stage::start(job, &job.plan, folder)?;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use consensus_bench_data::summary::SPREAD_TIMEOUT;
+use consensus_bench_data::scenario::ExactPlan;
 use protocol_core::{Fault, Observation, ReplicaId, Time};
 
 use super::super::RunError;
@@ -60,7 +60,7 @@ impl VirtualClients {
     /// Sends an update at every step until one has reached all replicas, and returns the time since the restart.
     fn converge(&mut self, restarted: Time, suspicions: &mut SuspicionTracker) -> Option<u64> {
         while self.now() < restarted + WAIT_TIMEOUT {
-            self.send(self.now(), self.now() + SPREAD_TIMEOUT);
+            self.send(self.now(), self.now() + ExactPlan::SPREAD_TIMEOUT);
             self.simulation.run_until(self.now() + POLL_INTERVAL);
             suspicions.update(&self.simulation.observe());
             let answers = self.take_answers();

@@ -6,7 +6,6 @@ use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{ExactCell, ExactResult, Metric, Outcome, Places, Safety};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
-use consensus_bench_data::summary::SPREAD_TIMEOUT;
 use consensus_bench_data::{metric, topology};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
@@ -111,8 +110,11 @@ impl Combination<'_> {
         // A protocol that tolerates no crash cannot recover.
         let recovers = self.plan.recovery && (descriptor.tolerates)(self.replicas, &spec.settings) > 0;
         let mut clients = VirtualClients::start(&*self.job.protocol, &spec, self.job.plan.payload_bytes)?;
-        let mut load =
-            VirtualClosedLoop::start(&mut clients, self.clients, spreads.then_some(SPREAD_TIMEOUT));
+        let mut load = VirtualClosedLoop::start(
+            &mut clients,
+            self.clients,
+            spreads.then_some(ExactPlan::SPREAD_TIMEOUT),
+        );
         load.warm_up(self.plan.warm_up_commits.max(1))?;
         let (before, heap_before) = snapshot(load.clients);
         let sent_before = load.clients.simulation.sent();

@@ -27,6 +27,9 @@ use consensus_bench_command::{Format, Source, help, settings, store, values};
 
 /// The usual number of intervals in a phase. A constant load counts as two phases.
 const INTERVALS_OF_PHASE: usize = 30;
+/// The least length of an interval, as a multiple of the target. The controller decides at an interval's end, when only the
+/// requests of its first part have had the time to miss the target.
+const MIN_TARGETS_PER_INTERVAL: f64 = 2.0;
 
 /// The arguments of `tune`.
 #[derive(Args)]
@@ -91,7 +94,7 @@ pub struct Tune {
     /// With --adapt: number of intervals, after each of which the value may change; by default 60, or 30 for each phase
     #[arg(long, requires = "adapt", value_parser = clap::value_parser!(u32).range(6..=10_000), help_heading = help::ADAPTATION)]
     intervals: Option<u32>,
-    /// With --adapt: length of an interval
+    /// With --adapt: length of an interval. It lasts at least twice the target, so that a miss shows within it
     #[arg(long, value_name = "TIME", default_value = "250ms", requires = "adapt", value_parser = values::time_within("10ms", "10m"), help_heading = help::ADAPTATION)]
     interval_duration: Duration,
     /// Does not reuse earlier trials or store new ones
@@ -238,7 +241,10 @@ impl Tune {
             intervals: self
                 .intervals
                 .map_or(INTERVALS_OF_PHASE * rates.len().max(2), |intervals| intervals as usize),
-            interval_s: self.interval_duration.as_secs_f64(),
+            interval_s: self
+                .interval_duration
+                .as_secs_f64()
+                .max(MIN_TARGETS_PER_INTERVAL * target.below_ns / 1e9),
         };
         let job = job_of_adaptation(trial, &options, &rates);
         admit(vec![job.clone()])?;

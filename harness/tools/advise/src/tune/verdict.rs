@@ -6,9 +6,10 @@
 use std::time::Duration;
 
 use consensus_bench_data::plan::Work;
+use consensus_bench_load::ledger::MIN_SUCCESS_FOR_P99;
 use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_USAGE};
 use consensus_bench_run::run::RunError;
-use consensus_bench_table::quantity::{count, in_unit};
+use consensus_bench_table::quantity::{count, in_unit, share};
 use serde::Serialize;
 
 use super::{TuneError, TuneOptions, Tuning};
@@ -155,6 +156,11 @@ impl LongBlock {
                 Some(why) => (TargetVerdict::NotJudged, format!("{p99}, but it was disturbed: {why}")),
                 None => (TargetVerdict::Missed, p99),
             }
+        } else if sample.success < MIN_SUCCESS_FOR_P99 && sample.response_ns_p99.is_finite() {
+            (
+                TargetVerdict::Missed,
+                format!("only {} of the requests were answered within the time-out", share(sample.success)),
+            )
         } else if !target.holds(sample) || self.requests(sample) < MIN_JUDGED_REQUESTS {
             let more =
                 if self.trial.is_virtual() { "the scenario's `commits`" } else { "`--block-duration`" };
