@@ -23,6 +23,9 @@ pub struct OutsideStalls {
     pub left_out: u64,
     #[serde(skip)]
     waiting: Vec<RequestEnd>,
+    /// The response times of the excluded requests.
+    #[serde(skip)]
+    stalled_ns: Vec<u64>,
 }
 
 impl OutsideStalls {
@@ -31,6 +34,7 @@ impl OutsideStalls {
         OutsideStalls {
             response: new_histogram(timeout),
             left_out: 0,
+            stalled_ns: Vec::new(),
             waiting: Vec::with_capacity(2 * BATCH_SIZE),
         }
     }
@@ -50,6 +54,34 @@ impl OutsideStalls {
     /// Classifies all remaining requests. The caller must first wait until all stalls up to their ends are known.
     pub(crate) fn finish(&mut self, stalls: &Stalls) {
         self.classify_until(stalls, u64::MAX);
+        self.restore_shares();
+    }
+
+    /// Thins out the slow requests, whose share has grown because only faster ones were excluded.
+    ///
+    /// An excluded request would have taken less than it did, so it stands for the remaining requests below its time,
+    /// and for none above. This is the estimator of Kaplan and Meier (1958) for times that are censored from the left.
+    fn restore_shares(&mut self) {
+        let mut stalled_ns = std::mem::take(&mut self.stalled_ns);
+        stalled_ns.sort_unstable();
+        let recorded = self.response.iter_recorded();
+        let steps: Vec<_> = recorded.map(|step| (step.value_iterated_to(), step.count_at_value())).collect();
+        let kept = self.response.len();
+        self.response.reset();
+        let mut unseen = kept;
+        let mut placed = 0;
+        // The share of the requests that are faster than those seen so far.
+        let mut faster = 1.0;
+        for (ns, count) in steps.into_iter().rev() {
+            let at_risk = unseen + stalled_ns.partition_point(|&stalled| stalled <= ns) as u64;
+            unseen -= count;
+            faster *= if unseen == 0 { 0.0 } else { 1.0 - count as f64 / at_risk as f64 };
+            let total = ((1.0 - faster) * kept as f64).round() as u64;
+            if total > placed {
+                self.response.saturating_record_n(ns, total - placed);
+                placed = total;
+            }
+        }
     }
 
     /// Classifies the requests that ended by `known_until_ns`. The buffer is ordered by end time, so later requests are
@@ -62,6 +94,7 @@ impl OutsideStalls {
             // Failures are always recorded, even during a stall, so that failing cannot improve a percentile.
             if one.is_answered() && is_mostly_stalled(&recent, one.due_ns, one.ended_ns) {
                 self.left_out += 1;
+                self.stalled_ns.push(one.response_ns);
             } else {
                 self.response.saturating_record(one.response_ns);
             }
@@ -100,6 +133,24 @@ mod tests {
         stalls.record_wake_up(0, wake_up(51 * MS, 55 * MS));
         windows.iter_mut().for_each(|window| window.finish(&stalls));
         assert_eq!(windows.map(|window| (window.response.len(), window.left_out)), [(3, 1), (1, 0)]);
+    }
+
+    #[test]
+    fn excluding_fast_requests_does_not_raise_the_share_of_a_tail() {
+        let stalls = Stalls::new(1);
+        for wake in 1..=50 {
+            stalls.record_wake_up(0, wake_up(wake * MS, wake * MS + 20_000));
+        }
+        stalls.record_wake_up(0, wake_up(51 * MS, 55 * MS));
+        let mut window = OutsideStalls::new(Duration::from_secs(1));
+        for (count, due_ns, took_ns) in
+            [(300, 52 * MS, 3 * MS), (660, 60 * MS, 50_000), (40, 60 * MS, 500 * MS)]
+        {
+            (0..count).for_each(|_| window.record(RequestEnd::answered(due_ns, due_ns + took_ns), &stalls));
+        }
+        window.finish(&stalls);
+        assert_eq!((window.response.len(), window.left_out), (700, 300));
+        assert_eq!(window.response.count_between(MS, 1_000 * MS), 28, "4 % of 700");
     }
 
     #[test]
