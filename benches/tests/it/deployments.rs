@@ -124,14 +124,15 @@ fn a_failure_behind_a_full_card_names_the_remedy() {
 }
 
 #[test]
-fn summary_shows_loaded_rate_and_warns_of_few_commits() {
+fn summary_shows_loaded_rate_over_ten_rounds_of_its_clients() {
     let measure = "replicas = [3], clients = [1, 32], warm_up_commits = 32, commits = 128";
     let place = exact("card_bytes_per_s = 1e7", measure);
     let loaded = value(&cells(&place, "pbft")[1].1, "throughput_per_s");
     let said = place.says("run --file s.toml --protocol raft-rs,pbft");
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(said.contains(&format!("pbft 4 32 {}/s", consensus_bench::quantity::count(loaded))), "{said}");
-    assert!(said.contains("with 32 clients may be off by 25 %: set `commits` to 320"), "{said}");
+    let found = place.json("run --file s.toml --protocol pbft --format json");
+    assert_eq!(found["results"][0]["exact"]["cells"][1]["commits"], 320);
 }
 
 #[test]

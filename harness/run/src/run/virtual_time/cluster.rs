@@ -15,6 +15,8 @@ use super::record::VirtualRecord;
 /// A cluster in virtual time with its clients.
 pub struct VirtualCluster {
     clients: VirtualClients,
+    /// The median response time of the latest loop with a single client.
+    idle_response_ns: u64,
 }
 
 impl VirtualCluster {
@@ -25,7 +27,7 @@ impl VirtualCluster {
         payload_bytes: usize,
     ) -> Result<VirtualCluster, RunError> {
         let clients = VirtualClients::start(protocol, spec, payload_bytes)?;
-        let mut cluster = VirtualCluster { clients };
+        let mut cluster = VirtualCluster { clients, idle_response_ns: 0 };
         cluster.closed(1, 1)?;
         Ok(cluster)
     }
@@ -53,12 +55,17 @@ impl VirtualCluster {
     pub fn closed(&mut self, clients: usize, requests: u64) -> Result<VirtualRecord, RunError> {
         let mut load = VirtualClosedLoop::start(&mut self.clients, clients, None);
         let window = load.measure(requests)?;
-        load.finish(window)
+        let record = load.finish(window)?;
+        if clients == 1 {
+            self.idle_response_ns = record.summary().p50_ns as u64;
+        }
+        Ok(record)
     }
 
     /// Sends at a fixed rate regardless of the answers, and waits until every request has ended or timed out.
     pub fn open(&mut self, load: &VirtualOpenLoop) -> VirtualRecord {
-        self.generator(load).measure()
+        let idle_response_ns = self.idle_response_ns;
+        self.generator(load).measure(idle_response_ns)
     }
 
     /// Begins an open loop whose windows the caller chooses.

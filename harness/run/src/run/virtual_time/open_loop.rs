@@ -112,18 +112,22 @@ impl<'a> VirtualGenerator<'a> {
         }
     }
 
-    /// Runs the whole load as one window. The cluster is empty when it begins, so the answers lag behind the schedule.
-    /// The period of the rate is therefore shifted by the response time of the first answer.
-    pub(super) fn measure(mut self) -> VirtualRecord {
+    /// Runs the whole load as one window. The cluster is empty when it begins, so the period of the rate lags behind the
+    /// schedule by `idle_response_ns`. Under a heavy overload it lasts until half of the requests have ended, because the
+    /// cluster may answer none while it accepts them all.
+    pub(super) fn measure(mut self, idle_response_ns: u64) -> VirtualRecord {
         let window = self.ledger.begin_window(Some(Latencies::default()));
-        let sent_until = self.send(self.load.rate_per_s);
-        let look_every = (self.ledger.total().due / OBSERVATIONS).max(1);
+        let mut period_end_ns = self.send(self.load.rate_per_s).0 + idle_response_ns;
+        let due = self.ledger.total().due;
+        let look_every = (due / OBSERVATIONS).max(1);
         let mut next_look = look_every;
         let mut looks = LagSums::default();
-        let mut limit = None;
-        while let Some(ends) = self.next_answers(limit.unwrap_or(self.last_deadline())) {
-            let first = ends.iter().find(|end| end.is_answered());
-            limit = limit.or(first.map(|first| Time(sent_until.0 + first.response_ns)));
+        loop {
+            let is_half_over = 2 * self.ledger.total().open() <= due;
+            let limit = if is_half_over { Time(period_end_ns) } else { self.last_deadline() };
+            let Some(ends) = self.next_answers(limit) else { break };
+            let answers = ends.iter().filter(|end| end.is_answered());
+            period_end_ns = answers.map(|end| end.ended_ns).fold(period_end_ns, u64::max);
             if self.ledger.total().answered >= next_look {
                 next_look += look_every;
                 looks.take(&self.clients.simulation.observe());
@@ -131,7 +135,8 @@ impl<'a> VirtualGenerator<'a> {
         }
         self.ledger.begin_window(None);
         self.drain();
-        VirtualRecord { duration_ns: self.duration_ns(), latencies: self.ledger.take(window), looks }
+        let duration_ns = period_end_ns - idle_response_ns - self.origin.0;
+        VirtualRecord { duration_ns, latencies: self.ledger.take(window), looks }
     }
 
     fn last_deadline(&self) -> Time {
