@@ -39,6 +39,11 @@ payload_bytes = 4096
 measure = { kind = "fixed_work", commands = 20000, limit_s = 600 }
 
 [[scenario]]
+name = "huge"
+payload_bytes = 16000000
+phase = [{ kind = "steady", duration_s = 3, rate_per_s = 2 }]
+
+[[scenario]]
 name = "far"
 clients = 2
 network = { delay_ms = 50 }
@@ -112,13 +117,20 @@ fn hooks_run_for_each_row_and_know_it() {
     assert_eq!(rows, "hooked/raft-rs/linger_us=1\nhooked/raft-rs/linger_us=2\n");
 }
 
-/// Returns the number before `unit` in the first line of a command, which is then killed.
-fn announced(arguments: &str, unit: &str) -> f64 {
+/// Returns the first line of a command and its `/proc/PID/status` at that time. The command is then killed.
+fn announcement(arguments: &str) -> (String, std::io::Result<String>) {
     let place = place();
     let mut child = place.command(arguments).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let line = BufReader::new(child.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    let status = std::fs::read_to_string(format!("/proc/{}/status", child.id()));
     child.kill().unwrap();
     child.wait().unwrap();
+    (line, status)
+}
+
+/// Returns the number before `unit` in the first line of a command.
+fn announced(arguments: &str, unit: &str) -> f64 {
+    let (line, _) = announcement(arguments);
     let number = line.split_once(unit).and_then(|(before, _)| before.rsplit(' ').next()?.parse().ok());
     number.unwrap_or_else(|| panic!("{line}"))
 }
@@ -133,6 +145,17 @@ fn the_announced_memory_has_the_log_of_each_interleaved_row() {
         let megabytes = announced(&format!("{run} {flags}"), " MB of memory");
         assert!(range.contains(&megabytes), "{flags}: {megabytes}");
     }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn an_estimate_needs_no_more_memory_than_its_run() {
+    let (_, status) = announcement("run --file s.toml --protocol raft-rs --scenario huge");
+    let status = status.unwrap();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    let peak_kib: u64 = peak.trim().trim_end_matches(" kB").parse().unwrap();
+    // The run takes 260 MB, and a pilot with 64 such commands at once would take 2 GB.
+    assert!(peak_kib < 500_000, "{peak}");
 }
 
 #[test]

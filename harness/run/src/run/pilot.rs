@@ -15,6 +15,8 @@ use crate::place::{is_program, is_server};
 
 /// The time after which a pilot is given up.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(2);
+/// The most bytes of payload that a pilot sends at once, unless a single command has more.
+pub(super) const BYTES_PER_ROUND: usize = 1 << 20;
 /// The clients' timeout. Gossip may miss a replica, and then no answer would ever come.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use consensus_bench_load::machine::OwnClock;
 use protocol_core::Family;
 
-use super::super::pilot::{self, commit};
+use super::super::pilot::{self, BYTES_PER_ROUND, commit};
 use super::super::virtual_time::VirtualClients;
 use super::super::{RunError, simulation_spec};
 use crate::job::Job;
@@ -48,11 +48,15 @@ impl Speed {
         let descriptor = job.protocol.descriptor();
         let replicas = descriptor.size_for(3);
         let spec = simulation_spec(job, "lan", replicas, job.plan.seed)?;
-        let mut clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
+        // Beyond a round's bytes, the time of a commit grows in proportion to its payload.
+        let payload_bytes = job.plan.payload_bytes.min(BYTES_PER_ROUND);
+        let scale = (job.plan.payload_bytes as f64 / BYTES_PER_ROUND as f64).max(1.0);
+        let at_once = MANY_CLIENTS.min(BYTES_PER_ROUND / payload_bytes.max(1));
+        let mut clients = VirtualClients::start(&*job.protocol, &spec, payload_bytes)?;
         // The election is not timed.
         commit(&mut clients, 1)?;
-        let alone_s = fastest(|| time_per_commit(&mut clients, 1))?;
-        let batched_s = fastest(|| time_per_commit(&mut clients, MANY_CLIENTS))?;
+        let alone_s = scale * fastest(|| time_per_commit(&mut clients, 1))?;
+        let batched_s = scale * fastest(|| time_per_commit(&mut clients, at_once))?;
         let idle_s = fastest(|| Ok(time_per_idle_second(&mut clients)))?;
         let exponent = if descriptor.family == Family::Byzantine { 2.0 } else { 1.0 };
         Ok(Speed { replicas, exponent, alone_s, batched_s, idle_s })

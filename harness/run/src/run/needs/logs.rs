@@ -9,6 +9,7 @@ use consensus_bench_load::resources::thread_live_bytes;
 use protocol_core::{Operation, Order, SimulationSpec};
 
 use super::super::life::log_limits;
+use super::super::pilot::BYTES_PER_ROUND;
 use super::super::virtual_time::VirtualClients;
 use super::super::{RunError, pilot};
 use super::BYTES_PER_REQUEST;
@@ -19,10 +20,9 @@ use crate::place::is_external;
 const NEGLIGIBLE_BYTES: f64 = 16e6;
 /// A pilot's payload is at least this large, so that the steps in which buffers grow do not hide it.
 const MIN_PAYLOAD_BYTES: usize = 1_024;
-/// A pilot has this many rounds, each with this many commands or bytes at most. A slow protocol gets the fewest.
+/// A pilot has this many rounds, each with this many commands at most. A slow protocol gets the fewest.
 const ROUNDS: (usize, usize) = (4, 16);
 const COMMANDS_PER_ROUND: usize = 64;
-const BYTES_PER_ROUND: usize = 1 << 20;
 const USUAL_TIME: Duration = Duration::from_millis(20);
 /// The share of the free memory from which a limit that no setting shows is searched for thoroughly.
 const DOUBTED_SHARE: f64 = 0.25;
