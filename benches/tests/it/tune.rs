@@ -325,22 +325,22 @@ fn in_real_time_a_value_follows_its_target_and_the_run_is_safe() {
 
 #[test]
 fn in_real_time_a_value_takes_effect_and_its_requests_count_for_its_own_interval() {
-    const LINGER_US: f64 = 200_000.0;
+    const LINGER_US: f64 = 100_000.0;
     let suite = consensus_bench_suite::suite();
     for protocol in ["raft-rs", "omnipaxos", "pbft", "abd"] {
         let pair = suite.get(protocol).unwrap().pair(&Scenario::named("live"), Limits::default());
         let load =
-            LiveLoad { tunable: "linger_us", start: 0.0, rate_per_s: 200.0, intervals: 13, interval_s: 0.05 };
-        // The linger is four times as long as an interval, and is switched off in every third one.
-        let mut values = [LINGER_US, LINGER_US, 0.0].into_iter().cycle();
+            LiveLoad { tunable: "linger_us", start: 0.0, rate_per_s: 200.0, intervals: 25, interval_s: 0.05 };
+        // The linger is twice as long as an interval. It holds for four intervals, and is off for two.
+        let mut values = [LINGER_US, LINGER_US, LINGER_US, LINGER_US, 0.0, 0.0].into_iter().cycle();
         let folder = tempfile::tempdir().unwrap();
         let intervals =
             live_real(&pair, &load, folder.path(), Box::new(move |_| values.next().unwrap())).unwrap();
         // A stall of the machine can spoil any single interval, so one of the four repetitions is enough.
         let p99_us_from =
-            |first: usize| intervals[first..].iter().step_by(3).map(|one| one.response_ns_p99 / 1e3);
-        assert!(p99_us_from(1).any(|p99_us| p99_us >= LINGER_US), "{protocol}: {intervals:?}");
-        assert!(p99_us_from(3).any(|p99_us| p99_us < LINGER_US), "{protocol}: {intervals:?}");
+            |first: usize| intervals[first..].iter().step_by(6).map(|one| one.response_ns_p99 / 1e3);
+        assert!(p99_us_from(1).any(|p99_us| p99_us >= 0.9 * LINGER_US), "{protocol}: {intervals:?}");
+        assert!(p99_us_from(5).any(|p99_us| p99_us < LINGER_US / 2.0), "{protocol}: {intervals:?}");
     }
 }
 

@@ -27,9 +27,14 @@ impl Unreachable {
         runs: &[(Option<&'static str>, &Course)],
         interval_s: f64,
     ) -> Option<Unreachable> {
+        let overloaded = |run, may_be_value| {
+            overloaded_at_per_s(steps_of_phases(run).nth(phase)?, interval_s, may_be_value)
+        };
+        // If the load overloads the defaults, a p99 that keeps rising is not the doing of a larger value.
+        let may_be_value = runs.first().is_none_or(|(_, defaults)| overloaded(defaults, true).is_none());
         let results = runs.iter().filter_map(|&(tunable, run)| {
             let best = run.phases.get(phase).filter(|result| result.has_requests())?.clone();
-            let overloaded_at_per_s = overloaded_at_per_s(steps_of_phases(run).nth(phase)?, interval_s);
+            let overloaded_at_per_s = overloaded(run, may_be_value);
             Some(Unreachable { best, tunable, overloaded_at_per_s })
         });
         if results.clone().any(|one| one.best.meets_target() && one.overloaded_at_per_s.is_none()) {
@@ -63,7 +68,7 @@ pub(super) fn verdict_on(
     let has_too_few = |steps: &[LiveStep]| {
         steps[0].rate_per_s * interval_s * (second_half(steps).len() as f64) < MIN_JUDGED_REQUESTS
     };
-    let is_overloaded = |steps| overloaded_at_per_s(steps, interval_s).is_some();
+    let is_overloaded = |steps| overloaded_at_per_s(steps, interval_s, true).is_some();
     if steps_of_phases(run).any(has_too_few) || !run.phases.iter().all(SettledPhase::has_requests) {
         TargetVerdict::NotJudged
     } else if !unreachable.is_empty() {
@@ -76,15 +81,15 @@ pub(super) fn verdict_on(
 }
 
 /// Returns the commits per second of a phase in which the cluster falls behind its load. Such a run would miss any target if
-/// it went on.
-fn overloaded_at_per_s(steps: &[LiveStep], interval_s: f64) -> Option<f64> {
-    rate_under_growing_backlog(steps, interval_s)
+/// it went on. With `may_be_value`, a rising p99 shows nothing while the tunable rises too.
+fn overloaded_at_per_s(steps: &[LiveStep], interval_s: f64, may_be_value: bool) -> Option<f64> {
+    rate_under_growing_backlog(steps, interval_s, may_be_value)
         .or_else(|| rate_under_failures(second_half(steps), interval_s))
 }
 
 /// Returns the rate that explains a p99 which rises in each quarter of a phase. Commits come in bursts under a backlog, so
 /// their own number says less.
-fn rate_under_growing_backlog(steps: &[LiveStep], interval_s: f64) -> Option<f64> {
+fn rate_under_growing_backlog(steps: &[LiveStep], interval_s: f64, may_be_value: bool) -> Option<f64> {
     let length = steps.len() / 4;
     let of_quarters = |of: fn(&LiveInterval) -> f64| -> Option<Vec<f64>> {
         let values = |quarter: &[LiveStep]| quarter.iter().map(|step| of(&step.interval)).collect::<Vec<_>>();
@@ -93,7 +98,7 @@ fn rate_under_growing_backlog(steps: &[LiveStep], interval_s: f64) -> Option<f64
     let [first, second, third, last] = of_quarters(|one| one.response_ns_p99)?[..] else { return None };
     let values = of_quarters(|one| one.value)?;
     // A larger value, such as a longer linger, can raise the p99 by itself.
-    let rises = first < second && second < third && third < last && values[3] <= values[1];
+    let rises = first < second && second < third && third < last && (values[3] <= values[1] || !may_be_value);
     let seconds = 2.0 * length as f64 * interval_s;
     let per_s = steps[0].rate_per_s / (1.0 + (last - second) / 1e9 / seconds);
     (rises && falls_behind(steps[0].rate_per_s, per_s, seconds)).then_some(per_s)
@@ -151,6 +156,16 @@ mod tests {
             1e9,
             Cost::FlushesPerCommit,
         )
+    }
+
+    #[test]
+    fn a_rising_value_does_not_excuse_the_backlog_of_a_load_that_overloads_the_defaults() {
+        let defaults = run(10_300.0, 10_000.0, 0.01);
+        let mut adapted = defaults.clone();
+        adapted.steps.iter_mut().for_each(|step| step.interval.value = step.interval.from_s);
+        assert!(
+            Unreachable::of(0, &[(None, &defaults), (Some("linger_us"), &adapted)], INTERVAL_S).is_some()
+        );
     }
 
     fn verdict(result: &Course, other: &Course) -> TargetVerdict {
