@@ -1,7 +1,7 @@
 //! Checks the public paths of `consensus_bench`, the contract, the conformance crate and the adapters against two
 //! lists.
 //!
-//! `api/released.txt` has the paths of released commits, and never loses a line. A line also holds the members that
+//! `api/released.txt` has the paths of released commits, and never loses one that the manual shows. A line also holds the members that
 //! programs may list exhaustively, so a new field or variant of such a type changes it. `api/added.txt` has the paths
 //! that have become public since then. They may still be removed, and a release moves them to the first list.
 //! Signatures and implemented traits are not compared.
