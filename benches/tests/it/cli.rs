@@ -313,11 +313,14 @@ fn a_run_is_exported_for_other_tools() {
     let read = |name: &str| -> serde_json::Value {
         serde_json::from_slice(&std::fs::read(place.path().join(name)).unwrap()).unwrap()
     };
+    // A busy machine disturbs the run, whose times would then be left out.
+    let mut own = results_in(&place);
+    own["results"][0]["disturbed"] = serde_json::json!([]);
+    std::fs::write(place.path().join("calm.json"), own.to_string()).unwrap();
     for format in ["bencher", "action-benchmark", "critcmp"] {
-        let output = place.run(&format!("export latest --format {format} --output {format}.json"));
+        let output = place.run(&format!("export ./calm.json --format {format} --output {format}.json"));
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     }
-    let own = results_in(&place);
     let metric = own["results"][0]["metrics"].as_array().unwrap().iter();
     let median = metric.clone().find(|metric| metric["name"] == "response_ns_p50").unwrap();
     assert_eq!(read("bencher.json")["brief/raft-rs"]["response_ns_p50"]["value"], median["value"]);

@@ -192,6 +192,11 @@ impl Number {
         self.followed_by_success(self.value_or_range_text())
     }
 
+    /// Formats the value without its bounds, but with the success if any request failed.
+    pub fn value_and_success_text(&self) -> String {
+        self.followed_by_success(self.value_text())
+    }
+
     fn followed_by_success(&self, text: String) -> String {
         self.success_text().iter().fold(text, |text, success| format!("{text} ({success})"))
     }
@@ -348,7 +353,11 @@ impl Row {
         let timed_out = matches!(key.quantity().kind, Kind::Response | Kind::Service)
             && is_percentile
             && metric.value >= 0.999 * timeout_ns;
-        if timed_out && number.kind.is_value() && !matches!(self.plan.work, Work::Exact(_)) {
+        // The clients of groups wait for every answer, and a cell in virtual time has its own success.
+        if timed_out
+            && number.kind.is_value()
+            && !matches!(self.plan.work, Work::Exact(_) | Work::Groups { .. })
+        {
             number = number.into_bound(NumberKind::AtLeast, timeout_ns, unanswered::UNANSWERED);
         }
         number = number.with_success(find);

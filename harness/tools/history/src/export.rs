@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::ValueEnum;
 use consensus_bench_data::escape::for_spreadsheets;
-use consensus_bench_data::results::Metric;
+use consensus_bench_data::results::{Metric, NumberKind};
 
 use super::{Entry, Filter, History, HistoryError, Summary, metrics_of};
 
@@ -18,7 +18,7 @@ pub enum ExportFormat {
 }
 
 /// The column headings of the CSV.
-const CSV_HEADERS: [&str; 18] = [
+const CSV_HEADERS: [&str; 19] = [
     "id",
     "recorded",
     "namespace",
@@ -37,6 +37,7 @@ const CSV_HEADERS: [&str; 18] = [
     "lower",
     "upper",
     "unit",
+    "kind",
 ];
 
 /// The start of the year 10000, which the format of [`timestamp`] cannot represent.
@@ -100,15 +101,19 @@ fn format_csv(lines: &[[String; CSV_HEADERS.len()]]) -> Result<String, HistoryEr
 
 /// Returns a CSV line for each metric of an entry.
 fn csv_records(Entry { summary, row: result }: &Entry) -> Vec<[String; CSV_HEADERS.len()]> {
+    let number_of = result.classifier();
     match metrics_of(result) {
         // A failed entry has no metrics, but must still appear.
         [] => vec![csv_record(summary, None)],
-        metrics => metrics.iter().map(|metric| csv_record(summary, Some(metric))).collect(),
+        metrics => {
+            metrics.iter().map(|metric| csv_record(summary, Some((metric, number_of(metric).kind)))).collect()
+        }
     }
 }
 
 /// Returns one CSV line. Fields that do not apply are empty.
-fn csv_record(entry: &Summary, metric: Option<&Metric>) -> [String; CSV_HEADERS.len()] {
+fn csv_record(entry: &Summary, found: Option<(&Metric, NumberKind)>) -> [String; CSV_HEADERS.len()] {
+    let (metric, kind) = found.unzip();
     let number = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
     [
         entry.id.to_string(),
@@ -129,5 +134,6 @@ fn csv_record(entry: &Summary, metric: Option<&Metric>) -> [String; CSV_HEADERS.
         number(metric.and_then(|metric| metric.lower)),
         number(metric.and_then(|metric| metric.upper)),
         metric.map(|metric| for_spreadsheets(&metric.unit)).unwrap_or_default(),
+        kind.map(|kind| kind.name().into()).unwrap_or_default(),
     ]
 }

@@ -35,7 +35,7 @@ const PARTIAL_SPREADS: [&Key; 6] = [
 
 impl Number {
     /// Returns the success that must be shown beside a time, as in `60 % success`, or `None` if no request failed.
-    pub fn success_text(&self) -> Option<String> {
+    pub(super) fn success_text(&self) -> Option<String> {
         let success = self.success.filter(|&success| success < 1.0 && self.kind != NumberKind::Absent)?;
         Some(format!("{} success", quantity::share(success)))
     }

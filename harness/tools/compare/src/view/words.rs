@@ -29,7 +29,8 @@ pub(super) enum Column {
 }
 
 /// The costs with their words, in the order in which users care about them. An empty word stands for the heading of the quantity.
-const COSTS: [(&Key, &str, Column); 37] = [
+const COSTS: [(&Key, &str, Column); 38] = [
+    (metric::SUCCESS_RATIO, "", Column::Response),
     (metric::THROUGHPUT_PER_S, "", Column::Rate),
     (metric::CPU_NS_PER_COMMIT, "", Column::Cpu),
     (metric::RESPONSE_NS_P50, "", Column::Response),

@@ -102,6 +102,9 @@ fn to_time_estimate(number: &ExportedNumber<'_>) -> Result<TimeEstimate, &'stati
         _ if !number.qualified.kind.is_value() => {
             return Err("it is a bound, and critcmp would show it as a value");
         }
+        _ if number.qualified.success.is_some_and(|success| success < 1.0) => {
+            return Err("some of its requests failed, which critcmp can't show");
+        }
         (Some(interval), _) => interval,
         // An exact metric never varies, so it needs no interval.
         (None, Class::Exact) => (metric.value, metric.value),

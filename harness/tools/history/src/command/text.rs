@@ -29,7 +29,7 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
             entry.throughput_per_s.or(entry.response_ns_p99).and(headline).unwrap_or_default();
         let mut shown = |number: Option<Number>, kind: &str| {
             let Some(number) = number else { return NOTHING.into() };
-            let text = format!("{kind}{}", number.value_text());
+            let text = format!("{kind}{}", number.value_and_success_text());
             numbers.extend(number.doubt().map(|_| number));
             text
         };
@@ -146,7 +146,7 @@ pub(super) fn points(history: &History, points: &[MetricPoint]) -> String {
             entry.id.to_string(),
             format_recorded_time(entry),
             name + &work.filter(|&work| work > 1).map_or(String::new(), |work| format!(" ({work})")),
-            number.as_ref().map_or(NOTHING.into(), Number::value_text),
+            number.as_ref().map_or(NOTHING.into(), Number::value_and_success_text),
             number.as_ref().and_then(Number::bounds_text).unwrap_or(NOTHING.into()),
             entry.run_id.clone(),
         ]);
@@ -369,8 +369,8 @@ mod tests {
         };
         insta::assert_snapshot!(csv.lines().filter(few).collect::<Vec<_>>().join("\n"));
         let mut reader = csv::Reader::from_reader(csv.as_bytes());
-        assert_eq!(reader.records().map(|record| record.unwrap().len()).max(), Some(18));
-        assert_eq!(reader.headers().unwrap().len(), 18);
+        assert_eq!(reader.records().map(|record| record.unwrap().len()).max(), Some(19));
+        assert_eq!(reader.headers().unwrap().len(), 19);
     }
 
     #[test]
