@@ -77,6 +77,10 @@ impl Values {
         self.intern(Interned::List(elements.into()))
     }
 
+    pub(super) fn add_integer(&mut self, integer: i64) -> ValueId {
+        self.intern(Interned::Integer(integer))
+    }
+
     pub(super) fn add_text(&mut self, text: &str) -> ValueId {
         self.intern(normalise_text(text))
     }

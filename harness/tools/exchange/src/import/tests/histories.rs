@@ -169,11 +169,21 @@ fn a_lock_may_be_held_at_first() {
 fn sets_and_queues_may_hold_something_at_first() {
     let with = |initial: &str| Options { initial: Some(initial.into()), ..options() };
     let set = "0 :invoke :add 1\n0 :ok :add 1\n0 :invoke :read nil\n0 :ok :read [1 5]";
-    assert_verdict(set, Unsafe("the set contains elements that were never added, in the read in line 3: 5"));
+    assert_verdict(set, Unchecked("unless it began as [5]"));
+    assert_verdict_with(
+        &with("[]"),
+        set,
+        Unsafe("the set contains elements that were never added, in the read in line 3: 5"),
+    );
     assert_verdict_with(&with("[5]"), set, Safe("1 set"));
     assert_verdict_with(&with("[5 6]"), set, Unsafe("the set lost 6: known"));
     let queue = "0 :invoke :enqueue 1\n0 :ok :enqueue 1\n0 :invoke :drain nil\n0 :ok :drain [5 1]";
-    assert_verdict(queue, Unsafe("the queue returned elements that were never enqueued: 5 (line 3)"));
+    assert_verdict(queue, Unchecked("unless it began as [5]"));
+    assert_verdict_with(
+        &with("[]"),
+        queue,
+        Unsafe("the queue returned elements that were never enqueued: 5 (line 3)"),
+    );
     assert_verdict_with(&with("[5]"), queue, Safe("1 queue"));
 }
 

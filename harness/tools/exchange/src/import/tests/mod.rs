@@ -237,7 +237,7 @@ fn a_set_has_to_keep_what_it_acknowledged() {
             (1, "ok", "read", last),
         ]
     };
-    for (last, violations) in [("[1]", 0), ("[1 2]", 0), ("[2]", 1), ("[1 9]", 1), ("[]", 1)] {
+    for (last, violations) in [("[1]", 0), ("[1 2]", 0), ("[2]", 1), ("[2 9]", 2), ("[]", 1)] {
         verdicts(&entries(last))
             .iter()
             .for_each(|verdict| assert_eq!(verdict.violations.len(), violations, "{last}: {verdict:?}"));

@@ -23,6 +23,22 @@ pub(super) fn sequence(operations: &[&str]) -> String {
     operations.iter().map(entries).collect()
 }
 
+fn starting_as(initial: &str) -> Options {
+    Options { initial: Some(initial.into()), ..options() }
+}
+
+#[test]
+fn a_first_read_with_more_than_was_added_is_wrong_only_from_a_given_start() {
+    for (operations, start, empty) in
+        [(["0 add 1", "1 read 6"], "5", "0"), (["0 add 1", "1 read [9 1]"], "[9]", "[]")]
+    {
+        let history = sequence(&operations);
+        assert_verdict(&history, Unchecked("say how it began with `--initial`"));
+        assert_verdict_with(&starting_as(start), &history, Safe(""));
+        assert_verdict_with(&starting_as(empty), &history, Unsafe(""));
+    }
+}
+
 #[test]
 fn any_read_of_a_set_can_invent_an_element() {
     let with = |read| sequence(&["0 add 1", "fail 0 add 3", read, "0 add 2", "1 read [1 2]"]);
@@ -32,7 +48,11 @@ fn any_read_of_a_set_can_invent_an_element() {
             "safe (no element was lost, invented or read before its addition; this is weaker than linearizability):",
         ),
     );
-    assert_verdict(&with("1 read [1 99]"), Unsafe("that were never added, in the read in line 5: 99"));
+    assert_verdict_with(
+        &starting_as("[]"),
+        &with("1 read [1 99]"),
+        Unsafe("that were never added, in the read in line 5: 99"),
+    );
     assert_verdict(&with("1 read [1 3]"), Unsafe("that were never added, in the read in line 5: 3 (line 3)"));
     assert_verdict(
         &with("1 read [1 2]"),
@@ -79,16 +99,20 @@ fn a_counter_stays_between_what_is_acknowledged_and_what_is_attempted() {
     }
     for value in [3, 9] {
         let text = with(&format!("0 read {value}"));
-        assert_verdict(&text, Unsafe("to the read invoked in line 9, but the additions allow only 4 to 8"));
+        assert_verdict_with(
+            &starting_as("0"),
+            &text,
+            Unsafe("to the read invoked in line 9, but the additions allow only 4 to 8"),
+        );
     }
     assert_verdict(&with("0 read 5.5"), Unchecked("invoked in line 9 has no 64-bit integer"));
     let ten = sequence(&["0 add 5", "1 read 10"]);
-    assert_verdict(
+    assert_verdict_with(
+        &starting_as("0"),
         &ten,
         Unsafe("the counter returned 10 to the read invoked in line 3, but the additions allow only 5"),
     );
-    let from_five = Options { initial: Some("5".into()), ..options() };
-    assert_verdict_with(&from_five, &ten, Safe("1 counter"));
+    assert_verdict_with(&starting_as("5"), &ten, Safe("1 counter"));
     assert_verdict(
         "0 :invoke :add [x 2]\n1 :invoke :read [x nil]\n1 :ok :read [x 2]\n0 :ok :add [x 2]",
         Safe("1 counter"),

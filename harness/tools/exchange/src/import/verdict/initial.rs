@@ -1,5 +1,5 @@
-//! The content of an object before the history began. Objects start empty unless the user says otherwise. A history that
-//! contradicts this before anything was added is not called wrong for that alone, nor is it called safe.
+//! The content of an object before the history began. Objects start empty unless the user says otherwise. A history whose
+//! first read contradicts this is not called wrong for that alone, nor is it called safe.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,11 @@ impl HistoryChecker {
         if self.initial.is_some() || self.verdict.violations.len() == violations {
             return;
         }
-        let Some(content) = self.content_before_additions(operations) else { return };
+        let Some(content) =
+            self.content_before_additions(operations).or_else(|| self.surplus_of_first_read(operations))
+        else {
+            return;
+        };
         let mut trial =
             HistoryChecker::new(std::mem::replace(&mut self.values, Values::new()), Some(content));
         (object.check)(&mut trial, name, operations);
@@ -36,8 +40,6 @@ impl HistoryChecker {
 
     /// Returns what a set, counter or queue returned before its first addition began.
     fn content_before_additions(&mut self, operations: &[Operation]) -> Option<ValueId> {
-        let is_addition =
-            |one: &&Operation| matches!(one.action, OperationKind::Add | OperationKind::Enqueue);
         let first = operations.iter().filter(is_addition).map(|add| add.began).min()?;
         let mut taken = Vec::new();
         for early in operations.iter().filter(|one| one.is_done_before(first)) {
@@ -51,6 +53,30 @@ impl HistoryChecker {
         }
         if taken.is_empty() { None } else { Some(self.values.add_list(&taken)) }
     }
+
+    /// Returns what the first read of a set or counter, or the first drain of a queue, has beyond all additions.
+    fn surplus_of_first_read(&mut self, operations: &[Operation]) -> Option<ValueId> {
+        let is_read = |one: &&Operation| matches!(one.action, OperationKind::Read | OperationKind::Drain);
+        let first =
+            operations.iter().filter(is_read).filter(|one| one.is_done()).min_by_key(|read| read.ended)?;
+        let adds = operations.iter().filter(is_addition);
+        // Registers have no additions, and their search knows the start.
+        adds.clone().next()?;
+        if let Some(elements) = self.values.as_list(first.answer()?) {
+            let added: BTreeSet<ValueId> = adds.filter_map(|add| add.argument).collect();
+            let surplus: Vec<ValueId> = elements.iter().copied().filter(|one| !added.contains(one)).collect();
+            return if surplus.is_empty() { None } else { Some(self.values.add_list(&surplus)) };
+        }
+        let begun =
+            adds.filter(|add| Some(add.began) < first.ended && add.outcome != OperationOutcome::Refused);
+        let mut amounts = begun.filter_map(|add| self.values.as_integer(add.argument?));
+        let surplus = amounts.try_fold(self.values.as_integer(first.answer()?)?, i64::checked_sub)?;
+        if surplus > 0 { Some(self.values.add_integer(surplus)) } else { None }
+    }
+}
+
+fn is_addition(operation: &&Operation) -> bool {
+    matches!(operation.action, OperationKind::Add | OperationKind::Enqueue)
 }
 
 /// Removes the elements that lists had before the history from all their reads, and returns the keys of those lists. Such
