@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// What stands for the command of a hook. That a row had hooks still matters, because it was then not interleaved with
+/// The placeholder for a hook's command. That a row had hooks still matters, because it was then not interleaved with
 /// others. A shell takes this for a comment.
 pub const HIDDEN_HOOK: &str = "# left out";
 

@@ -8,12 +8,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// What a record's name adds to that of its thing.
+/// The extension that a record adds to the name of its path.
 pub(crate) const EXTENSION: &str = "ours";
 /// The most bytes that are read of a file that may be a record.
 const MAX_BYTES: u64 = 8 << 10;
 
-/// What a record says of the path that follows its first line.
+/// The kind of the path that follows a record's first line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// The thing of this name ends with the process that made it.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::record::{EXTENSION, Kind, Record, path_beside};
 
-/// What shows that a path may be removed.
+/// The evidence that a path may be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proof {
     /// The record beside it, which [`remove`] checks. Nothing else permits the removal of a folder.

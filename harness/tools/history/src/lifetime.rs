@@ -1,4 +1,4 @@
-//! How long entries are kept: until the user removes them, unless the user has asked for a lifetime.
+//! The lifetime of entries. They stay until the user removes them, unless the user has asked for a lifetime.
 
 use std::time::Duration;
 

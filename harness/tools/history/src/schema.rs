@@ -166,7 +166,7 @@ fn connect_read_only(path: &Path) -> Result<Connection, HistoryError> {
     }
 }
 
-/// What a reader expects of other processes.
+/// The access that a reader expects from other processes.
 #[derive(Clone, Copy, PartialEq)]
 enum Sharing {
     /// They may write at any time.

@@ -268,7 +268,7 @@ pub struct Worktree {
     pub(super) top: PathBuf,
     /// The folder of the workspace.
     pub folder: PathBuf,
-    /// What removes the checkout, together with its entry in the repository.
+    /// The guard that removes the checkout, together with its entry in the repository.
     _reserved: Option<Temporary>,
 }
 

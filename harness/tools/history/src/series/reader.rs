@@ -28,7 +28,7 @@ const RESULT_OUTLINE: &str = "result_schema || json_extract(result, '$.family', 
 const PLAN_OUTLINE: &str = "(SELECT json_extract(plan, '$.plans', '$.features.own') \
     || (json_type(plan, '$.records') IS NULL) FROM plans WHERE entry = entries.id)";
 
-/// What a series needs of an entry, apart from its result.
+/// The fields of an entry that a series needs, apart from its result.
 pub(super) struct Head {
     id: EntryId,
     namespace: String,
