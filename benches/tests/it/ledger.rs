@@ -36,6 +36,10 @@ name = "far"
 measure = { kind = "exact", topologies = ["wan3"], replicas = [3], clients = [150], rates_per_s = [5000], commits = 1600, recovery = false }
 
 [[scenario]]
+name = "far_open"
+measure = { kind = "exact", topologies = ["wan3"], replicas = [4], clients = [1], rates_per_s = [5000], commits = 200, recovery = false }
+
+[[scenario]]
 name = "rumour"
 measure = { kind = "exact", replicas = [7], clients = [1], commits = 300, warm_up_commits = 20, recovery = false }
 
@@ -145,7 +149,16 @@ fn short_loads_on_slow_links_have_their_true_rates() {
     let rates = [closed, open].map(|cell| cell.metric("throughput_per_s").unwrap().value);
     let round_trip_s = closed.metric("client_latency_ns_p50").unwrap().value / 1e9;
     assert!((rates[0] * round_trip_s / 150.0 - 1.0).abs() < 0.01, "{rates:?}");
-    assert!((rates[1] / 5_000.0 - 1.0).abs() < 0.2, "{rates:?}");
+    assert!((rates[1] / 5_000.0 - 1.0).abs() < 0.05, "{rates:?}");
+}
+
+#[test]
+fn an_open_loop_outlasts_the_response_times_that_its_load_lengthens() {
+    for protocol in ["pbft", "abd"] {
+        let row = run(&place(), &format!("--scenario far_open --protocol {protocol}"));
+        let rate = row.exact.unwrap().cells[1].metric("throughput_per_s").unwrap().value;
+        assert!((rate / 5_000.0 - 1.0).abs() < 0.05, "{protocol}: {rate}");
+    }
 }
 
 #[test]

@@ -62,6 +62,11 @@ impl VirtualCluster {
         Ok(record)
     }
 
+    /// Returns the response time of the cluster without load.
+    pub(super) fn idle_response_s(&self) -> f64 {
+        self.idle_response_ns as f64 / 1e9
+    }
+
     /// Sends at a fixed rate regardless of the answers, and waits until every request has ended or timed out.
     pub fn open(&mut self, load: &VirtualOpenLoop) -> VirtualRecord {
         let idle_response_ns = self.idle_response_ns;

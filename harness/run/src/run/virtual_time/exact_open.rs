@@ -16,6 +16,12 @@ use crate::job::Job;
 use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, remove_floor_ratios};
 use crate::reading::reads_bypass_log;
 
+/// An open loop lasts at least this many idle response times. A shorter one is a burst, which shows no sustained rate.
+const MIN_RESPONSE_TIMES: f64 = 20.0;
+/// The memory to which the requests of a loop may grow for that, and that of a request beside its payload.
+const MAX_EXTENDED_BYTES: f64 = 100e6;
+const REQUEST_BYTES: f64 = 256.0;
+
 /// Adds a cell for each topology, size and rate to the results of the closed loops. `spec` returns the cluster for a
 /// topology and a size.
 pub(crate) fn run(
@@ -43,10 +49,12 @@ pub(crate) fn run(
                 }
                 let before = cluster.observe();
                 let usage_before = MachineUsage::read(cluster.simulation());
+                let fitting = MAX_EXTENDED_BYTES / (job.plan.payload_bytes as f64 + REQUEST_BYTES);
+                let sustained = (MIN_RESPONSE_TIMES * cluster.idle_response_s() * rate_per_s).min(fitting);
                 let record = cluster.open(&VirtualOpenLoop {
                     arrivals: job.plan.arrivals,
                     rate_per_s,
-                    duration_s: plan.commits as f64 / rate_per_s,
+                    duration_s: sustained.ceil().max(plan.commits as f64) / rate_per_s,
                     timeout: job.plan.timeout(),
                     seed: job.plan.seed,
                     lateness: None,
