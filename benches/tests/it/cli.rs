@@ -437,8 +437,10 @@ fn run_prints_json_and_records_history() {
     assert!(rankings.iter().any(|ranking| ranking["metric"] == "messages_per_commit"));
     let listed = place.run("history list --namespace nightly --format json");
     let entries: serde_json::Value = serde_json::from_slice(&listed.stdout).unwrap();
-    let keys: Vec<&str> =
+    let mut keys: Vec<&str> =
         entries.as_array().unwrap().iter().filter_map(|entry| entry["key"].as_str()).collect();
+    // Interleaved rows are recorded as they end, in any order.
+    keys.sort_unstable();
     assert_eq!(keys, ["brief/openraft/channel/memory", "brief/raft-rs/channel/memory"]);
     assert!(entries.as_array().unwrap().iter().all(|entry| entry["pinned"] == true));
     let forgotten =
