@@ -160,7 +160,8 @@ impl Document {
         text: &[u8],
         version_in: impl Fn(V) -> u64,
     ) -> Result<T, FileError> {
-        let text = &*to_utf_8(text).map_err(|reason| FileError::NotJson { path: path.into(), reason })?;
+        let text = to_utf_8(text).map_err(|reason| FileError::NotJson { path: path.into(), reason })?;
+        let text = text.as_bytes();
         let unread =
             |error| self.wrong_kind(path, text).unwrap_or_else(|| self.parse_error(path, text, &error));
         let found = version_in(serde_json::from_slice(text).map_err(unread)?);
@@ -305,7 +306,7 @@ mod tests {
             assert_eq!(parse_results(Path::new("r.json"), &bytes).unwrap(), sample(), "{how}");
         }
         let damaged = parse_results(Path::new("r.json"), b"\xFF\xFE{\0}").unwrap_err().to_string();
-        assert!(damaged.starts_with("r.json: not JSON: its UTF-16 is damaged or truncated"), "{damaged}");
+        assert!(damaged.starts_with("r.json: not JSON: line 1 is not text in UTF-16LE: save"), "{damaged}");
     }
 
     #[test]

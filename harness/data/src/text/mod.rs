@@ -19,11 +19,6 @@ pub use toml_file::{at_key, parse, parse_over};
 /// The size limit of a file that users write, enough for a million lines.
 const MAX_FILE_BYTES: u64 = 32 << 20;
 
-/// The byte order mark that some editors write first.
-pub const UTF_8_BOM: &[u8] = &[0xEF, 0xBB, 0xBF];
-const UTF_16_LE_BOM: &[u8] = &[0xFF, 0xFE];
-const UTF_16_BE_BOM: &[u8] = &[0xFE, 0xFF];
-
 /// Reads a text file written by a user, and normalises its line endings to `\n`. A file of more than 32 MiB is refused.
 pub fn read(path: &Path) -> std::io::Result<String> {
     let mut bytes = Vec::new();
@@ -36,41 +31,22 @@ pub fn read(path: &Path) -> std::io::Result<String> {
 
 /// Decodes the content of such a file. Some files are large, so the text is copied only if it has to change.
 pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
-    let changed = match to_utf_8(&bytes)? {
-        Cow::Borrowed(text) if text.len() == bytes.len() => None,
-        changed => Some(changed.into_owned()),
+    let text = match to_utf_8(&bytes)? {
+        Cow::Borrowed(text) if text.len() == bytes.len() => String::from_utf8(bytes).unwrap_or_default(),
+        changed => changed.into_owned(),
     };
-    let text = String::from_utf8(changed.unwrap_or(bytes)).map_err(|error| {
-        let (before, rest) = error.as_bytes().split_at(error.utf8_error().valid_up_to());
-        let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
-        format!("line {line} is not in UTF-8 (byte {:#04x}): save the file as UTF-8", rest[0])
-    })?;
     Ok(if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n") } else { text })
 }
 
-/// Converts text to UTF-8 without a byte order mark. UTF-16 is recognised by its mark, or by a zero byte in the first
-/// character, because all supported formats begin with an ASCII character. Other input is returned unchanged.
-pub(crate) fn to_utf_8(bytes: &[u8]) -> Result<Cow<'_, [u8]>, String> {
-    if let Some(text) = bytes.strip_prefix(UTF_8_BOM) {
-        return Ok(text.into());
+/// Decodes UTF-8, or the encoding that a byte order mark names. No text contains a zero, but UTF-16 without a mark
+/// would otherwise pass for UTF-8.
+pub(crate) fn to_utf_8(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
+    let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    if !is_malformed && !text.contains('\0') {
+        return Ok(text);
     }
-    let (text, unit): (_, fn([u8; 2]) -> u16) = if let Some(text) = bytes.strip_prefix(UTF_16_LE_BOM) {
-        (text, u16::from_le_bytes)
-    } else if let Some(text) = bytes.strip_prefix(UTF_16_BE_BOM) {
-        (text, u16::from_be_bytes)
-    } else {
-        match bytes {
-            [first, 0, ..] if *first != 0 => (bytes, u16::from_le_bytes),
-            [0, second, ..] if *second != 0 => (bytes, u16::from_be_bytes),
-            _ => return Ok(bytes.into()),
-        }
-    };
-    let (pairs, odd) = text.as_chunks::<2>();
-    let decoded = char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect::<Result<String, _>>();
-    match decoded {
-        Ok(text) if odd.is_empty() => Ok(text.into_bytes().into()),
-        _ => Err("its UTF-16 is damaged or truncated: save the file as UTF-8".into()),
-    }
+    let line = text.split([char::REPLACEMENT_CHARACTER, '\0']).next().unwrap_or_default().split('\n').count();
+    Err(format!("line {line} is not text in {}: save the file as UTF-8", encoding.name()))
 }
 
 /// Parses an age such as `7d`. A bare `m` is rejected, because a user who meant months would lose everything older than
@@ -86,14 +62,12 @@ pub fn as_saved(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let utf_16 =
         |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
     vec![
-        ("UTF-8 with a mark", [UTF_8_BOM, text.as_bytes()].concat()),
+        ("UTF-8 with a mark", format!("\u{feff}{text}").into_bytes()),
         ("little-endian UTF-16 with a mark", utf_16(&format!("\u{feff}{text}"), u16::to_le_bytes)),
         ("big-endian UTF-16 with a mark", utf_16(&format!("\u{feff}{text}"), u16::to_be_bytes)),
-        ("little-endian UTF-16", utf_16(text, u16::to_le_bytes)),
-        ("big-endian UTF-16", utf_16(text, u16::to_be_bytes)),
         ("line ends of Windows", text.replace('\n', "\r\n").into_bytes()),
         ("line ends of old Macs", text.replace('\n', "\r").into_bytes()),
-        ("a mark and line ends of Windows", [UTF_8_BOM, text.replace('\n', "\r\n").as_bytes()].concat()),
+        ("a mark and line ends of Windows", format!("\u{feff}{text}").replace('\n', "\r\n").into_bytes()),
     ]
 }
 
@@ -114,13 +88,14 @@ mod tests {
     #[test]
     fn other_encodings_and_damage_are_refused_with_the_remedy() {
         let error = |bytes: &[u8]| decode(bytes.to_vec()).unwrap_err();
-        assert_eq!(
-            error(b"a = 1\nb = \"Z\xFCrich\"\n"),
-            "line 2 is not in UTF-8 (byte 0xfc): save the file as UTF-8"
-        );
-        let damaged = "its UTF-16 is damaged or truncated: save the file as UTF-8";
-        assert_eq!(error(b"\xFF\xFEa\0b"), damaged);
-        assert_eq!(error(b"a\0\x00\xD8b\0"), damaged);
+        let refusal =
+            |line, encoding| format!("line {line} is not text in {encoding}: save the file as UTF-8");
+        assert_eq!(error(b"a = 1\nb = \"Z\xFCrich\"\n"), refusal(2, "UTF-8"));
+        assert_eq!(error(b"\xFF\xFEa\0b"), refusal(1, "UTF-16LE"));
+        assert_eq!(error(b"\xFE\xFF\0\n\xD8\x00\0b"), refusal(2, "UTF-16BE"));
+        for without_mark in [b"a\0b\0", b"\0a\0b"] {
+            assert_eq!(error(without_mark), refusal(1, "UTF-8"));
+        }
     }
 
     proptest::proptest! {
