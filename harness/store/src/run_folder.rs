@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::made_by::NOTE_FILE;
 use super::{RESULTS_FILE, StoreError, folder_error, list_names};
+use chrono::{DateTime, NaiveDateTime, Utc};
 use consensus_bench_data::escape::{as_typed, printable};
 use consensus_bench_data::files;
 use consensus_bench_data::inner::ToInner;
@@ -14,8 +15,8 @@ use consensus_bench_data::row::Run;
 use consensus_bench_owned::remove_leftovers;
 use consensus_bench_process::output::note;
 
-/// Length of `20261121T114500.123Z`.
-const TIMESTAMP_LENGTH: usize = 20;
+/// The basic ISO 8601 format with milliseconds, as in `20261121T114500.123Z`.
+const TIME_FORMAT: &str = "%Y%m%dT%H%M%S%.3fZ";
 
 /// The maximum number of attempts to find a free name for runs with the same label and millisecond.
 const MAX_NAME_ATTEMPTS: u32 = 1_000;
@@ -72,14 +73,11 @@ impl RunFolder {
 
     /// Returns the start time of the run with this id, to the millisecond, or `None` if `id` is not a run id.
     pub fn started(id: &str) -> Option<SystemTime> {
-        if !is_id(id) {
-            return None;
-        }
-        let (date, time) = id.split_at(8);
-        let date = [&date[..4], &date[4..6], &date[6..]].join("-");
-        let time = &time[1..];
-        let time = [&time[..2], &time[2..4], &time[4..11]].join(":");
-        humantime::parse_rfc3339(&format!("{date}T{time}")).ok()
+        let (time, label) = id.split_once('-')?;
+        let parsed = NaiveDateTime::parse_from_str(time, TIME_FORMAT).ok()?.and_utc();
+        // The parser also accepts shorter forms, which no run has.
+        let is_ours = parsed.format(TIME_FORMAT).to_string() == time && super::is_safe_name(label);
+        is_ours.then(|| parsed.into())
     }
 
     /// Returns the path of the results file.
@@ -130,10 +128,7 @@ pub(super) fn list_ids(home: &Path) -> Result<Vec<String>, StoreError> {
 
 /// Returns whether `name` has the form that [`RunFolder::create`] produces.
 pub(super) fn is_id(name: &str) -> bool {
-    let Some((time, label)) = name.split_at_checked(TIMESTAMP_LENGTH) else { return false };
-    let fits = |(expected, c): (char, char)| if expected == '0' { c.is_ascii_digit() } else { c == expected };
-    "00000000T000000.000Z".chars().zip(time.chars()).all(fits)
-        && label.strip_prefix('-').is_some_and(super::is_safe_name)
+    RunFolder::started(name).is_some()
 }
 
 /// Makes a label safe for a folder's name by replacing special characters with `-`.
@@ -143,33 +138,8 @@ fn sanitize_label(label: &str) -> String {
     if label.is_empty() { "run".into() } else { label }
 }
 
-/// Formats a time in the basic ISO 8601 format with milliseconds: `20261121T114500.123Z`.
 fn format_utc(since_1970: Duration) -> String {
-    let seconds = since_1970.as_secs();
-    let (year, month, day) = civil_date(seconds / 86_400);
-    let hour = seconds / 3_600 % 24;
-    let minute = seconds / 60 % 60;
-    let second = seconds % 60;
-    let millis = since_1970.subsec_millis();
-    format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}.{millis:03}Z")
-}
-
-/// Converts days since 1970-01-01 to a year, month and day in the Gregorian calendar.
-///
-/// Howard Hinnant's `civil_from_days`. Years are counted from March, so that the leap day is the
-/// last day of its year and every month starts at a fixed day of the year.
-fn civil_date(days: u64) -> (u64, u64, u64) {
-    // 719,468 days from 0000-03-01 to 1970-01-01; 146,097 days in 400 years.
-    let days = days + 719_468;
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    (year, month, day)
+    DateTime::<Utc>::from(UNIX_EPOCH + since_1970).format(TIME_FORMAT).to_string()
 }
 
 #[cfg(test)]
@@ -192,8 +162,11 @@ mod tests {
             (1_795_261_500, 123, "20261121T114500.123Z"),
             (4_107_542_400, 0, "21000301T000000.000Z"),
         ] {
-            assert_eq!(format_utc(Duration::new(seconds, millis * 1_000_000)), expected);
+            let since_1970 = Duration::new(seconds, millis * 1_000_000);
+            assert_eq!(format_utc(since_1970), expected);
+            assert_eq!(RunFolder::started(&format!("{expected}-a-2")), Some(UNIX_EPOCH + since_1970));
         }
+        assert!(!is_id("20261121T114500Z-a"));
     }
 
     #[test]
@@ -272,16 +245,6 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn every_day_is_followed_by_the_next(day in 0u64..3_000_000) {
-            let (y, m, d) = civil_date(day);
-            let next = civil_date(day + 1);
-            let leap = y % 4 == 0 && (y % 100 != 0 || y % 400 == 0);
-            let last = match m { 4 | 6 | 9 | 11 => 30, 2 if leap => 29, 2 => 28, _ => 31 };
-            let expected = if d < last { (y, m, d + 1) } else if m < 12 { (y, m + 1, 1) } else { (y + 1, 1, 1) };
-            prop_assert_eq!(next, expected);
-        }
-
         #[test]
         fn every_label_yields_a_valid_run_id(label in any::<String>()) {
             let id = format!("{}-{}", format_utc(Duration::ZERO), sanitize_label(&label));
