@@ -160,8 +160,7 @@ pub(super) fn is_under_cargo_criterion() -> bool {
 /// Returns whether another tool may read this run's samples: cargo-criterion, or an installed critcmp, which would otherwise
 /// take the samples of an earlier run for the new ones.
 pub(super) fn have_a_reader() -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    is_under_cargo_criterion() || std::env::split_paths(&path).any(|folder| folder.join("critcmp").is_file())
+    is_under_cargo_criterion() || which::which("critcmp").is_ok()
 }
 
 /// Returns the index page of Criterion's report, if there is one.

@@ -32,9 +32,7 @@ fn needed() -> Result<(PathBuf, PathBuf), &'static str> {
         return Err("`npm ci` was not run in ci/browser");
     }
     // The check needs a full path, so search `PATH`.
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).map(|folder| folder.join(chromium)).find(|path| path.is_file());
-    Ok((found.ok_or("Chromium is not in PATH")?, check))
+    Ok((which::which(chromium).map_err(|_| "Chromium is not in PATH")?, check))
 }
 
 fn found_or_told() -> Option<(PathBuf, PathBuf)> {

@@ -44,14 +44,9 @@ pub fn find_program(product: &Product, chosen: Option<&Path>) -> Result<PathBuf,
     if let Some(chosen) = chosen {
         return Ok(chosen.into());
     }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = product.folders.iter().map(PathBuf::from).chain(std::env::split_paths(&path));
-    let Product { name, program, package, .. } = *product;
-    folders.map(|folder| folder.join(program)).find(|file| file.is_file()).ok_or(Missing {
-        name,
-        program,
-        package,
-    })
+    let Product { name, program, package, folders, .. } = *product;
+    let mut candidates = folders.iter().map(|folder| Path::new(folder).join(program)).chain([program.into()]);
+    candidates.find_map(|file| which::which(file).ok()).ok_or(Missing { name, program, package })
 }
 
 /// Runs a command and returns the version that it prints: the first word that begins with digits and a dot. Returns

@@ -46,10 +46,7 @@ impl Located {
 
     /// Returns the file of a command's program.
     fn find_program(&self, words: &[String]) -> Option<PathBuf> {
-        let program = self.invocation(words).program;
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        // Joined to a folder, an absolute path stays as it is.
-        std::env::split_paths(&path).map(|folder| folder.join(&program)).find(|file| file.is_file())
+        which::which(self.invocation(words).program).ok()
     }
 
     fn run_build(&self, words: &[String], is_interrupted: &dyn Fn() -> bool) -> Result<(), String> {
@@ -84,6 +81,12 @@ impl Located {
         match words.len() {
             0 | 1 if !program.contains('/') && self.folder.join(program).is_file() => {
                 format!("{failure}; write \"./{program}\" for the file beside the manifest")
+            }
+            0 | 1
+                if self.folder.join(program).is_file()
+                    && which::which(self.folder.join(program)).is_err() =>
+            {
+                format!("`{program}` is not executable: run `chmod +x` on it")
             }
             0 | 1 => self.with_remedy(failure),
             _ => format!(
@@ -232,5 +235,12 @@ mod tests {
             absent.unwrap_err(),
             "the program `x` of `command` was not found; if something is missing: get it"
         );
+    }
+
+    #[test]
+    fn a_program_that_is_not_executable_gets_the_remedy() {
+        let mut located = located(&[TOP, "build = ['./Cargo.toml']\n", REPLICA].concat()).unwrap();
+        located.folder = env!("CARGO_MANIFEST_DIR").into();
+        assert_eq!(located.build().unwrap_err(), "`./Cargo.toml` is not executable: run `chmod +x` on it");
     }
 }

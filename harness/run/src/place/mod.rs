@@ -107,9 +107,8 @@ pub(crate) fn disk_fault_refusal(
             .then_some("its guarantee covers crashes of processes, but not of machines or disks");
     }
     // The local `PATH` does not apply to other hosts.
-    let path = std::env::var_os("PATH").filter(|_| place.is_none_or(|place| place == Place::Processes));
-    let lacks_tracer =
-        path.is_some_and(|path| !std::env::split_paths(&path).any(|folder| folder.join("strace").is_file()));
+    let is_local = place.is_none_or(|place| place == Place::Processes);
+    let lacks_tracer = is_local && which::which("strace").is_err();
     let missing = "faults of a server's disk need strace, which is not on the PATH: `apt-get install strace` installs it";
     lacks_tracer.then_some(missing).or(out_of_reach(trouble.fault()))
 }

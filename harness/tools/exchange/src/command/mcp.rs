@@ -18,10 +18,7 @@ const PROGRAM: &str = "consensus-bench-mcp";
 fn find_program() -> Result<PathBuf, Failure> {
     let itself = std::env::current_exe().map_err(to_failure)?;
     let beside = itself.with_file_name(PROGRAM).with_extension(std::env::consts::EXE_EXTENSION);
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let on_path =
-        || std::env::split_paths(&path).map(|folder| folder.join(PROGRAM)).find(|file| file.is_file());
-    Some(beside).filter(|file| file.is_file()).or_else(on_path).ok_or_else(|| {
+    which::which(beside).or_else(|_| which::which(PROGRAM)).map_err(|_| {
         Failure::tool(format!(
             "`{PROGRAM}` is neither beside this program nor on PATH: `cargo build --release -p {PROGRAM}` builds it"
         ))
