@@ -1,7 +1,7 @@
 //! The source from which a new package gets consensus-bench. If cargo has recorded a git address, that is used, because
 //! other machines can reach it too.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use super::Failure;
 
@@ -80,7 +80,7 @@ impl PackageSource {
     pub(super) fn relative_to(self, package: &Path, repository: Option<&Path>) -> PackageSource {
         match self {
             PackageSource::Folder(folder) if repository.is_some_and(|top| folder.starts_with(top)) => {
-                PackageSource::Folder(relative(package, &folder))
+                PackageSource::Folder(pathdiff::diff_paths(&folder, package).unwrap_or(folder))
             }
             source => source,
         }
@@ -142,13 +142,6 @@ fn find_git_source(text: &str, commit: &str) -> Option<PackageSource> {
     let (address, revision) = sources.into_iter().find(|(_, revision)| revision.starts_with(commit))?;
     let address = address.split_once('?').map_or(address, |(address, _)| address);
     Some(PackageSource::Git { address: address.into(), revision: Some(revision.into()) })
-}
-
-/// Returns the relative path from one absolute folder to another.
-fn relative(from: &Path, to: &Path) -> PathBuf {
-    let shared = from.components().zip(to.components()).take_while(|(one, other)| one == other).count();
-    let up = from.components().skip(shared).map(|_| Component::ParentDir);
-    up.chain(to.components().skip(shared)).collect()
 }
 
 /// Formats `text` as a TOML string.

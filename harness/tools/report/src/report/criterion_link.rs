@@ -1,6 +1,6 @@
 //! The link from a run's page to Criterion's own report. The run's folder keeps the report's place in `criterion.json`.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::{Document, FileError};
 use maud::{Markup, html};
@@ -51,10 +51,7 @@ pub(super) fn link(report: &Path, path: &Path) -> Option<Markup> {
 
 /// Returns the relative path from a folder to a file, or `None` if one of them does not exist.
 fn relative(from: &Path, to: &Path) -> Option<PathBuf> {
-    let (from, to) = (from.canonicalize().ok()?, to.canonicalize().ok()?);
-    let shared = from.components().zip(to.components()).take_while(|(one, other)| one == other).count();
-    let up = from.components().skip(shared).map(|_| Component::ParentDir);
-    Some(up.chain(to.components().skip(shared)).collect())
+    pathdiff::diff_paths(to.canonicalize().ok()?, from.canonicalize().ok()?)
 }
 
 #[cfg(test)]
