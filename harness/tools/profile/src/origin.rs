@@ -160,16 +160,10 @@ fn git_checkout_name(package: &str) -> Option<&str> {
     (!revision.contains('/')).then_some(name)
 }
 
-/// Strips the version, so that `curve25519-dalek-4.1.3` becomes `curve25519-dalek`. A version is three numbers after a
-/// dash, with an optional suffix.
+/// Strips the version, so that `curve25519-dalek-4.1.3` becomes `curve25519-dalek`.
 fn without_version(folder: &str) -> &str {
-    let is_number = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_digit());
-    let dashes = folder.match_indices('-').map(|(at, _)| at);
-    let mut versions = dashes.filter(|at| {
-        let numbers = folder[at + 1..].split(['-', '+']).next().unwrap_or_default().split('.');
-        numbers.clone().count() == 3 && numbers.clone().all(is_number)
-    });
-    versions.next().map_or(folder, |at| &folder[..at])
+    let mut dashes = folder.match_indices('-').map(|(at, _)| at);
+    dashes.find(|at| semver::Version::parse(&folder[at + 1..]).is_ok()).map_or(folder, |at| &folder[..at])
 }
 
 /// Takes the crate from the first segment of a path such as `tokio::runtime::park`. For `<raft::Raft<T> as Trait>::f`

@@ -80,7 +80,7 @@ fn is_outside(path: &Path) -> bool {
 }
 
 fn has_version(folder: &str) -> bool {
-    folder.contains('-') && folder.matches('.').count() >= 2
+    folder.match_indices('-').any(|(at, _)| semver::Version::parse(&folder[at + 1..]).is_ok())
 }
 
 /// Parses a unified diff without context, whose paths have no prefixes.

@@ -1,11 +1,13 @@
 //! Replaces a workspace's dependency with a changed library. Each side gets a copy of the library in its own folder,
 //! and the base's copy is the version currently in use. The two builds thus differ only in the library's source.
 
+use std::cmp::{max, min};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
+use semver::{Version, VersionReq};
 use serde::Serialize;
 use thiserror::Error;
 
@@ -227,20 +229,11 @@ impl Patch {
     }
 }
 
-/// Returns whether two versions are compatible, which means that they agree up to the first number that is not zero.
+/// Returns whether two versions are compatible by cargo's rules. A pre-release counts as its release.
 fn is_compatible(one: &str, other: &str) -> bool {
-    let leading = |version: &str| {
-        let numbers = version.split(['.', '-', '+']).take(3).map(|number| number.parse::<u64>().unwrap_or(0));
-        let mut leading = Vec::new();
-        for number in numbers {
-            leading.push(number);
-            if number > 0 {
-                break;
-            }
-        }
-        leading
-    };
-    leading(one) == leading(other)
+    let release = |text| Version::parse(text).map(|one| Version::new(one.major, one.minor, one.patch));
+    let (Ok(one), Ok(other)) = (release(one), release(other)) else { return false };
+    VersionReq::parse(&format!("^{}", min(&one, &other))).is_ok_and(|older| older.matches(max(&one, &other)))
 }
 
 /// Copies a library's source. The copies get new modification times, so that cargo builds them.
