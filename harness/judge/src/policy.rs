@@ -546,14 +546,8 @@ impl PolicyRule {
 
 /// Returns whether a name matches a pattern, in which `*` matches anything.
 fn matches_pattern(pattern: &str, name: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
-    let Some(mut left) = name.strip_prefix(first) else { return false };
-    let Some((between, last)) = rest.rsplit_once('*') else { return left.ends_with(rest) };
-    for part in between.split('*') {
-        let Some(found) = left.find(part) else { return false };
-        left = &left[found + part.len()..];
-    }
-    left.ends_with(last)
+    // The library's second wildcard, for one character, is turned off: no policy file contains a zero byte.
+    wildmatch::WildMatchPattern::<'*', '\0'>::new(pattern).matches(name)
 }
 
 #[cfg(test)]

@@ -144,8 +144,8 @@ fn rule_for_a_protocol_applies_to_its_modes_of_reads() {
 
 proptest! {
     #[test]
-    fn wildcard_matching_agrees_with_a_regex(pattern in "[ab*]{0,6}", name in "[ab]{0,8}") {
-        let text = format!("^{}$", pattern.replace('*', ".*"));
+    fn wildcard_matching_agrees_with_a_regex(pattern in "[ab?*]{0,6}", name in "[ab?]{0,8}") {
+        let text = format!("^{}$", pattern.replace('?', "[?]").replace('*', ".*"));
         prop_assert_eq!(matches_pattern(&pattern, &name), regex::Regex::new(&text).unwrap().is_match(&name));
     }
 
