@@ -65,16 +65,15 @@ pub fn reservable_memory_bytes() -> u64 {
 /// Returns the memory that remains under this process's limits on address space and data.
 #[cfg(target_os = "linux")]
 fn memory_under_rlimits() -> u64 {
+    use procfs_core::{FromRead, process::StatM};
     use rustix::process::{Resource, getrlimit};
-    // In pages: the whole size first, data and stack sixth (proc_pid_statm(5)).
-    let sizes = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let left = |resource, field: usize| {
-        let pages = sizes.split_whitespace().nth(field).and_then(|pages| pages.parse().ok()).unwrap_or(0_u64);
+    let (all, data) = StatM::from_file("/proc/self/statm").map_or((0, 0), |pages| (pages.size, pages.data));
+    let left = |resource, pages: u64| {
         getrlimit(resource)
             .current
             .map_or(u64::MAX, |limit| limit.saturating_sub(pages * rustix::param::page_size() as u64))
     };
-    left(Resource::As, 0).min(left(Resource::Data, 5))
+    left(Resource::As, all).min(left(Resource::Data, data))
 }
 
 #[cfg(not(target_os = "linux"))]

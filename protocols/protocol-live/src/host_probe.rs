@@ -9,6 +9,8 @@ use rustix::fs::FallocateFlags;
 use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 
+use crate::process_use::read_steal_ticks;
+
 /// The approximate size of a server's write: one entry of etcd's log, according to etcd's documentation.
 const WRITE_PAYLOAD: [u8; 2_300] = [7; 2_300];
 /// The number of bytes to preallocate. Logs do the same, so that a flush does not have to update the file's length.
@@ -125,17 +127,6 @@ fn time_work() -> u64 {
     started.elapsed().as_nanos() as u64
 }
 
-/// Returns the stolen and the total CPU time, in ticks.
-fn read_steal_ticks() -> Option<(u64, u64)> {
-    parse_steal_ticks(&std::fs::read_to_string("/proc/stat").ok()?)
-}
-
-fn parse_steal_ticks(stat: &str) -> Option<(u64, u64)> {
-    let ticks = stat.strip_prefix("cpu ")?.lines().next()?.split_ascii_whitespace();
-    let ticks: Vec<u64> = ticks.take(8).map_while(|ticks| ticks.parse().ok()).collect();
-    (ticks.len() == 8).then(|| (ticks[7], ticks.iter().sum()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -156,6 +147,5 @@ mod tests {
         let times = Times::from_samples((1..=200).rev().collect());
         assert_eq!((times.p50_ns, times.p99_ns, times.most_ns, times.n), (101, 199, 200, 200));
         assert_eq!(Times::from_samples(Vec::new()), Times::default());
-        assert_eq!(parse_steal_ticks("cpu  1 2 3 4 5 6 7 8 9\n"), Some((8, 36)));
     }
 }

@@ -2,9 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use procfs_core::process::{Io, Stat};
+use procfs_core::{CpuTime, ExplicitSystemInfo, FromRead, KernelStats, LoadAverage};
 use protocol_core::{ProcessUse, ReplicaId};
 
 use crate::supervisor::descendants;
+
+/// What the parsers of `/proc` ask about the system. Only the order of bytes affects the fields that are read.
+pub(crate) const SYSTEM: ExplicitSystemInfo = ExplicitSystemInfo {
+    boot_time_secs: 0,
+    ticks_per_second: 100,
+    page_size: 0,
+    is_little_endian: cfg!(target_endian = "little"),
+};
+/// Linux counts CPU time in hundredths of a second on every machine.
+const TICK_NS: u64 = 10_000_000;
 
 /// A reader of the usage of children. It searches for their descendants only if a process was started since, because a
 /// search reads a file for each thread, and the load generator waits for it.
@@ -40,12 +52,10 @@ impl UsageReader {
 pub fn cpu_ns_with_descendants(child: u32) -> Option<u64> {
     let of_process = |id| {
         let stat = read_stat(id)?;
-        Some(exact_cpu_ns(id).unwrap_or(stat.own_ns) + stat.reaped_ns)
+        Some(exact_cpu_ns(id).unwrap_or(own_ns(&stat)) + reaped_ns(&stat))
     };
-    let own_ns = of_process(child)?;
-    Some(
-        own_ns + descendants(child).into_iter().filter(|&id| id != child).filter_map(of_process).sum::<u64>(),
-    )
+    let others = descendants(child).into_iter().filter(|&id| id != child);
+    Some(of_process(child)? + others.filter_map(of_process).sum::<u64>())
 }
 
 #[cfg(target_os = "linux")]
@@ -60,71 +70,54 @@ fn exact_cpu_ns(_process: u32) -> Option<u64> {
 }
 
 fn newest_process() -> Option<u32> {
-    std::fs::read_to_string("/proc/loadavg").ok()?.split_ascii_whitespace().nth(4)?.parse().ok()
+    Some(LoadAverage::from_file("/proc/loadavg").ok()?.latest_pid)
 }
 
 /// Returns the usage of one process, with the CPU time and the writes of the children that it has waited for.
 fn read_usage(replica: ReplicaId, process: u32) -> Option<ProcessUse> {
-    let Stat { own_ns, reaped_ns, pages } = read_stat(process)?;
+    let stat = read_stat(process)?;
+    let cpu_ns = own_ns(&stat) + reaped_ns(&stat);
     // This file is not readable for another user's process.
-    let io = std::fs::read_to_string(format!("/proc/{process}/io")).ok();
-    let stored_bytes = io.as_deref().and_then(parse_stored_bytes).unwrap_or(0);
-    let resident_bytes = pages * rustix::param::page_size() as u64;
-    Some(ProcessUse { replica, process, cpu_ns: own_ns + reaped_ns, resident_bytes, stored_bytes })
+    let stored_bytes = Io::from_file(format!("/proc/{process}/io")).map_or(0, |io| io.write_bytes);
+    let resident_bytes = stat.rss * rustix::param::page_size() as u64;
+    Some(ProcessUse { replica, process, cpu_ns, resident_bytes, stored_bytes })
+}
+
+fn read_stat(process: u32) -> Option<Stat> {
+    Stat::from_file(format!("/proc/{process}/stat")).ok()
+}
+
+/// Returns the CPU time of a process's threads.
+fn own_ns(stat: &Stat) -> u64 {
+    (stat.utime + stat.stime) * TICK_NS
+}
+
+/// Returns the CPU time of a process's descendants that have ended and were waited for.
+fn reaped_ns(stat: &Stat) -> u64 {
+    (stat.cutime + stat.cstime).unsigned_abs() * TICK_NS
 }
 
 /// Returns the time for which this machine's cores were busy, or `None` if the system does not report it.
 pub(crate) fn busy_ns() -> Option<u64> {
-    parse_busy_ns(&std::fs::read_to_string("/proc/stat").ok()?)
+    Some(busy_ticks(&machine_ticks()?)? * TICK_NS)
 }
 
-/// Parses the busy time from `/proc/stat`. I/O wait counts as idle, because the core was free.
-fn parse_busy_ns(stat: &str) -> Option<u64> {
-    let ticks: Vec<u64> = stat
-        .strip_prefix("cpu ")?
-        .lines()
-        .next()?
-        .split_ascii_whitespace()
-        .map_while(|ticks| ticks.parse().ok())
-        .collect();
-    let [user, nice, system, _idle, _waiting, interrupts, soft_interrupts, stolen, ..] = ticks[..] else {
-        return None;
-    };
-    Some((user + nice + system + interrupts + soft_interrupts + stolen) * TICK_NS)
+/// Returns the stolen and the total CPU time of this machine, in ticks.
+pub(crate) fn read_steal_ticks() -> Option<(u64, u64)> {
+    steal_ticks(&machine_ticks()?)
 }
 
-/// Linux counts CPU time in hundredths of a second on every machine.
-const TICK_NS: u64 = 10_000_000;
-
-/// The numbers of a process's `stat` file.
-#[derive(Debug, PartialEq, Eq)]
-struct Stat {
-    /// The CPU time of its threads.
-    own_ns: u64,
-    /// The CPU time of its descendants that have ended and were waited for.
-    reaped_ns: u64,
-    /// The number of resident pages.
-    pages: u64,
+fn machine_ticks() -> Option<CpuTime> {
+    Some(<KernelStats as procfs_core::FromReadSI>::from_file("/proc/stat", &SYSTEM).ok()?.total)
 }
 
-fn read_stat(process: u32) -> Option<Stat> {
-    parse_stat(&String::from_utf8_lossy(&std::fs::read(format!("/proc/{process}/stat")).ok()?))
+/// Returns the ticks in which the cores were busy. I/O wait counts as idle, because the core was free.
+fn busy_ticks(ticks: &CpuTime) -> Option<u64> {
+    Some(ticks.user + ticks.nice + ticks.system + ticks.irq? + ticks.softirq? + ticks.steal?)
 }
 
-fn parse_stat(stat: &str) -> Option<Stat> {
-    // The name, in parentheses, may contain any character. The state, which follows it, is field 3 of proc(5).
-    let (_, fields) = stat.rsplit_once(')')?;
-    let fields: Vec<&str> = fields.split_ascii_whitespace().collect();
-    let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();
-    Some(Stat {
-        own_ns: (number(14)? + number(15)?) * TICK_NS,
-        reaped_ns: (number(16)? + number(17)?) * TICK_NS,
-        pages: number(24)?,
-    })
-}
-
-fn parse_stored_bytes(io: &str) -> Option<u64> {
-    io.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
+fn steal_ticks(ticks: &CpuTime) -> Option<(u64, u64)> {
+    Some((ticks.steal?, busy_ticks(ticks)? + ticks.idle + ticks.iowait?))
 }
 
 #[cfg(test)]
@@ -157,14 +150,16 @@ mod tests {
     #[test]
     fn what_the_kernel_writes_is_understood() {
         let stat = "9977 (a) b) 1 (c) R 9972 9972 584 0 -1 4194304 100 0 0 0 7 5 2 1 20 0 7 0 1233927 \
-                    3133440 414 18446744073709551615 1 2";
-        assert_eq!(parse_stat(stat), Some(Stat { own_ns: 120_000_000, reaped_ns: 30_000_000, pages: 414 }));
-        assert_eq!(parse_stat("1 (x) R 2"), None);
-        assert_eq!(parse_busy_ns("cpu  5 4 3 900 90 2 1 6 7 0\ncpu0 1 2\n"), Some(210_000_000));
-        assert_eq!(parse_busy_ns("cpu 1 2"), None);
-        assert_eq!(
-            parse_stored_bytes("wchar: 9\nwrite_bytes: 4096\ncancelled_write_bytes: 0\n"),
-            Some(4_096)
-        );
+                    3133440 414 18446744073709551615 1 2 0 0 0 0 0 0 0 0 0 0";
+        let stat = Stat::from_read(stat.as_bytes()).unwrap();
+        assert_eq!((own_ns(&stat), reaped_ns(&stat), stat.rss), (120_000_000, 30_000_000, 414));
+        let ticks = |line: &str| {
+            let text = format!("{line}\nctxt 1\nbtime 1\nprocesses 1\n");
+            <KernelStats as procfs_core::FromReadSI>::from_read(text.as_bytes(), &SYSTEM).unwrap().total
+        };
+        let all = ticks("cpu  5 4 3 900 90 2 1 6 7 0");
+        assert_eq!((busy_ticks(&all), steal_ticks(&all)), (Some(21), Some((6, 1_011))));
+        let few = ticks("cpu  1 2 3 4");
+        assert_eq!((busy_ticks(&few), steal_ticks(&few)), (None, None));
     }
 }

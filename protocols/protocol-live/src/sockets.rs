@@ -2,9 +2,14 @@
 //! processes needs no root.
 
 use std::collections::BTreeSet;
-use std::fs::{read_dir, read_link, read_to_string};
+use std::fs::{read_dir, read_link};
 use std::io;
 use std::path::PathBuf;
+
+use procfs_core::FromReadSI;
+use procfs_core::net::{TcpNetEntries, TcpState};
+
+use crate::process_use::SYSTEM;
 
 /// A listener or one end of a connection, which some process has open.
 #[derive(Debug, PartialEq, Eq)]
@@ -21,24 +26,16 @@ pub(crate) struct Socket {
 /// The kernel may omit a socket if others are closed while the table is being read.
 pub(crate) fn tcp_sockets() -> Vec<Socket> {
     let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
-    tables.iter().flat_map(|table| parse_table(&read_to_string(table).unwrap_or_default())).collect()
+    tables.iter().flat_map(|table| TcpNetEntries::from_file(table, &SYSTEM)).flat_map(open_sockets).collect()
 }
 
-fn parse_table(table: &str) -> Vec<Socket> {
-    const ESTABLISHED: &str = "01";
-    let socket = |line: &str| {
-        let fields: Vec<&str> = line.split_ascii_whitespace().collect();
-        let port = |field: &str| u16::from_str_radix(field.rsplit_once(':')?.1, 16).ok();
-        let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
-        let inode = inode.parse().ok().filter(|&inode| inode != 0)?;
-        Some(Socket {
-            local: port(local)?,
-            remote: port(remote)?,
-            inode,
-            is_established: state == ESTABLISHED,
-        })
-    };
-    table.lines().filter_map(socket).collect()
+fn open_sockets(table: TcpNetEntries) -> impl Iterator<Item = Socket> {
+    table.0.into_iter().filter(|entry| entry.inode != 0).map(|entry| Socket {
+        local: entry.local_address.port(),
+        remote: entry.remote_address.port(),
+        inode: entry.inode,
+        is_established: entry.state == TcpState::Established,
+    })
 }
 
 /// Returns the inodes of the sockets that listen on a port.
@@ -77,6 +74,7 @@ mod tests {
             2: 0100007F:D432 0100007F:1F90 06 00000000:00000000 03:00000000 00000000     0        0 0 3 0\n";
         let listener = Socket { local: 0x1F90, remote: 0, inode: 111, is_established: false };
         let connection = Socket { local: 0xD431, remote: 0x1F90, inode: 222, is_established: true };
-        assert_eq!(parse_table(table), [listener, connection]);
+        let table = TcpNetEntries::from_read(table.as_bytes(), &SYSTEM).unwrap();
+        assert_eq!(open_sockets(table).collect::<Vec<_>>(), [listener, connection]);
     }
 }

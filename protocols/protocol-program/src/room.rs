@@ -1,6 +1,8 @@
 //! Ends a run before `ulimit -v` aborts it. Requests that a slow program has not yet accepted wait in this process's
 //! memory.
 
+use procfs_core::FromRead;
+use procfs_core::process::StatM;
 use rustix::process::{Resource, getrlimit};
 
 /// The free address space is checked after this many bytes of frames.
@@ -36,7 +38,7 @@ impl MemoryGuard {
 /// Returns the free address space in bytes, or `None` if there is no limit.
 fn free_address_space() -> Option<u64> {
     let limit = getrlimit(Resource::As).current?;
-    let pages: u64 = std::fs::read_to_string("/proc/self/statm").ok()?.split(' ').next()?.parse().ok()?;
+    let pages = StatM::from_file("/proc/self/statm").ok()?.size;
     Some(limit.saturating_sub(pages * rustix::param::page_size() as u64))
 }
 

@@ -3,6 +3,9 @@
 
 use std::path::{Component, Path, PathBuf};
 
+use procfs_core::process::MountInfo;
+use procfs_core::{FromRead, ProcessCGroups};
+
 use serde::{Deserialize, Serialize};
 
 /// The control groups that may limit the CPU time of a process, innermost first.
@@ -69,39 +72,27 @@ fn own_groups(controller: &str) -> Vec<PathBuf> {
 /// Returns the folders of the groups that contain a process, given `/proc/PID/cgroup` and `/proc/PID/mountinfo`.
 /// Version 1 has a hierarchy for each kind of limit, version 2 has a single hierarchy, and a system may have both.
 fn cgroup_folders(controller: &str, of_process: &str, mounts: &str) -> Vec<PathBuf> {
+    let mounts: Vec<_> = mounts.lines().flat_map(MountInfo::from_line).collect();
     let mut groups = Vec::new();
-    for line in of_process.lines() {
-        let mut fields = line.splitn(3, ':').skip(1);
-        let (Some(kinds), Some(path)) = (fields.next(), fields.next()) else { continue };
-        let version_1 = kinds.split(',').find(|&kind| kind == controller);
-        if version_1.is_none() && !kinds.is_empty() {
-            continue;
-        }
-        let Some((root, mounted_on)) = mounts.lines().find_map(|mount| parse_cgroup_mount(mount, version_1))
-        else {
+    for group in ProcessCGroups::from_read(of_process.as_bytes()).into_iter().flatten() {
+        let is_its_hierarchy = |mount: &&MountInfo| match &*mount.fs_type {
+            "cgroup" => {
+                group.controllers.iter().any(|kind| kind == controller)
+                    && mount.super_options.contains_key(controller)
+            }
+            "cgroup2" => group.controllers.is_empty(),
+            _ => false,
+        };
+        let Some(MountInfo { root, mount_point, .. }) = mounts.iter().find(is_its_hierarchy) else {
             continue;
         };
         // A container sees its own group as the root, whatever prefix the path has.
-        let below = Path::new(path).strip_prefix(root).ok();
+        let below = Path::new(&group.pathname).strip_prefix(root).ok();
         let below = below.filter(|below| !below.components().any(|part| part == Component::ParentDir));
-        let own: PathBuf = Path::new(mounted_on).join(below.unwrap_or(Path::new(""))).components().collect();
-        groups.extend(own.ancestors().take_while(|group| group.starts_with(mounted_on)).map(PathBuf::from));
+        let own: PathBuf = mount_point.join(below.unwrap_or(Path::new(""))).components().collect();
+        groups.extend(own.ancestors().take_while(|group| group.starts_with(mount_point)).map(PathBuf::from));
     }
     groups
-}
-
-/// Returns the mounted subtree of the hierarchy and its mount point from a line of `mountinfo`, or `None` for other
-/// file systems. `version_1` is the controller of a hierarchy of that version.
-fn parse_cgroup_mount<'a>(mount: &'a str, version_1: Option<&str>) -> Option<(&'a str, &'a str)> {
-    let (place, system) = mount.split_once(" - ")?;
-    let mut system = system.split(' ');
-    let is_it = match (version_1, system.next()?) {
-        (Some(controller), "cgroup") => system.nth(1)?.split(',').any(|option| option == controller),
-        (None, "cgroup2") => true,
-        _ => false,
-    };
-    let mut place = place.split(' ').skip(3);
-    is_it.then_some((place.next()?, place.next()?))
 }
 
 /// Returns the number of cores that a group may keep busy, or `None` if the group itself has no limit.

@@ -3,6 +3,9 @@
 use std::fmt;
 use std::fs::{read_dir, read_to_string};
 
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
+
 /// A process, at the time at which it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Process {
@@ -18,7 +21,7 @@ pub(crate) struct Process {
 
 impl Process {
     pub(crate) fn read(id: u32) -> Option<Process> {
-        Process::parse(&read_lossy(&format!("/proc/{id}/stat"))?)
+        Stat::from_file(format!("/proc/{id}/stat")).ok().map(Process::of)
     }
 
     /// Returns all processes that have not exited, except for the kernel's threads.
@@ -33,20 +36,21 @@ impl Process {
         Process::all().filter(move |process| process.started >= since && process.id != std::process::id())
     }
 
-    fn parse(stat: &str) -> Option<Process> {
-        // The name, in parentheses, may contain any character. The state, which follows it, is field 3 of proc(5).
-        let (id, rest) = stat.split_once(" (")?;
-        let (name, fields) = rest.rsplit_once(") ")?;
-        let fields: Vec<_> = fields.split(' ').take(20).collect();
-        let field = |number: usize| fields.get(number - 3).copied();
-        Some(Process {
-            id: id.parse().ok()?,
-            started: field(22)?.parse().ok()?,
-            parent: field(4)?.parse().ok()?,
-            group: field(5)?.parse().ok()?,
-            name: name.into(),
-            state: field(3)?.chars().next()?,
-        })
+    fn of(stat: Stat) -> Process {
+        Process {
+            id: stat.pid.cast_unsigned(),
+            started: stat.starttime,
+            parent: stat.ppid.cast_unsigned(),
+            // A process that is being reaped has the group -1.
+            group: stat.pgrp.try_into().unwrap_or(0),
+            name: stat.comm,
+            state: stat.state,
+        }
+    }
+
+    /// Returns whether a signal had stopped the main thread.
+    pub(crate) fn was_stopped(&self) -> bool {
+        self.state == 'T'
     }
 
     pub(super) fn has_main_thread(&self) -> bool {
@@ -60,7 +64,7 @@ impl Process {
         }
         let folder = format!("/proc/{}/task", self.id);
         let threads = numbered_entries(&folder)
-            .filter_map(|thread| Process::parse(&read_lossy(&format!("{folder}/{thread}/stat"))?));
+            .filter_map(|thread| Stat::from_file(format!("{folder}/{thread}/stat")).ok().map(Process::of));
         threads.filter(Process::has_main_thread).map(|thread| thread.state).collect()
     }
 
@@ -85,7 +89,9 @@ impl Process {
 
     /// Returns the number after a label in one of the process's files, such as `status` or `limits`.
     pub(super) fn number(&self, file: &str, label: &str) -> Option<u64> {
-        let text = read_lossy(&format!("/proc/{}/{file}", self.id))?;
+        // The kernel may have cut off the process's name within a character, which procfs refuses in `status`.
+        let bytes = std::fs::read(format!("/proc/{}/{file}", self.id)).ok()?;
+        let text = String::from_utf8_lossy(&bytes);
         text.split_once(&format!("\n{label}"))?.1.split_ascii_whitespace().next()?.parse().ok()
     }
 }
@@ -98,11 +104,6 @@ impl fmt::Display for Process {
         }
         f.write_str(")")
     }
-}
-
-/// Reads a file that contains the name of a process, which the kernel may have cut off within a character.
-fn read_lossy(path: &str) -> Option<String> {
-    Some(String::from_utf8_lossy(&std::fs::read(path).ok()?).into())
 }
 
 fn numbered_entries(folder: &str) -> impl Iterator<Item = u32> + use<> {
@@ -119,9 +120,9 @@ mod tests {
 
     #[test]
     fn a_name_may_contain_anything_and_is_shown_as_plain_text() {
-        let stat =
-            "4194999 (a) \x1b (c) S 7 8 584 34816 -1 4194304 100 0 0 0 7 5 0 0 20 0 7 0 1233927 3133440";
-        let process = Process::parse(stat).unwrap();
+        let stat = "4194999 (a) \x1b (c) S 7 8 584 34816 -1 4194304 100 0 0 0 7 5 0 0 20 0 7 0 1233927 \
+                    3133440 414 1 1 2 0 0 0 0 0 0 0 0 0 0";
+        let process = Process::of(Stat::from_read(stat.as_bytes()).unwrap());
         assert_eq!((process.parent, process.group, process.started), (7, 8, 1_233_927));
         assert!(process.is_gone());
         assert_eq!(process.to_string(), r"process 4194999 (a) \u{1b} (c)");

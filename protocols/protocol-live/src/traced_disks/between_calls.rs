@@ -13,6 +13,7 @@ use rustix::process::Signal;
 
 use super::{POLL_INTERVAL, contains_bytes, is_tracer_running, tracer_key};
 use crate::process::Processes;
+use crate::supervisor::Process;
 use protocol_core::ReplicaId;
 
 /// Stops the tracer repeatedly until it is caught between calls. Returns `false`, leaving the tracer running, if that
@@ -37,8 +38,7 @@ pub(super) fn stop(tracers: &Processes, id: ReplicaId, log: &Path, deadline: Ins
 }
 
 fn is_stopped(process: u32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
+    Process::read(process).is_some_and(|process| process.was_stopped())
 }
 
 /// Returns whether the tracer is blocked in `wait4(-1, …)`, and has therefore logged every call that it changed. The
