@@ -44,10 +44,9 @@ pub fn quoted(text: &str) -> String {
     format!("\"{kept}{}\"", if text.chars().nth(MAX_QUOTED_CHARACTERS).is_some() { "…" } else { "" })
 }
 
-/// Quotes a command argument for the shell, if necessary.
+/// Quotes a command argument for the shell, if necessary. A zero byte, which no argument can hold, is left out.
 pub fn as_typed(argument: &str) -> String {
-    let plain = argument.chars().all(|c| c.is_ascii_alphanumeric() || "-_./=,:~^@".contains(c));
-    if plain { argument.into() } else { format!("'{}'", argument.replace('\'', "'\\''")) }
+    shlex::try_quote(&argument.replace('\0', "")).unwrap_or_default().into()
 }
 
 /// Escapes text for a CSV cell. Spreadsheets treat a cell that begins with one of these characters as a formula, unless
@@ -64,7 +63,8 @@ mod tests {
     #[test]
     fn shell_metacharacters_are_quoted() {
         assert_eq!(as_typed("--patch"), "--patch");
-        assert_eq!(as_typed("raft=../it's mine"), "'raft=../it'\\''s mine'");
+        assert_eq!(as_typed("raft=../it's mine"), "\"raft=../it's mine\"");
+        assert_eq!(["", "~", "a\0b"].map(as_typed), ["''", "'~'", "ab"]);
     }
 
     #[test]

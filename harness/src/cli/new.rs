@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::Args;
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::say;
@@ -158,7 +159,7 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     }
     say!("Next:\n");
     if folder != canonical_path(Path::new(".")) {
-        say!("  cd {}", shell_quote(asked));
+        say!("  cd {}", as_typed(&asked.to_string_lossy()));
     }
     say!("  cargo bench                                # the overview; the first build takes minutes");
     say!("  cargo test --release                       # conformance, without a second build");
@@ -233,13 +234,6 @@ fn canonical_path(folder: &Path) -> PathBuf {
         let missing = absolute.strip_prefix(above).unwrap_or(Path::new(""));
         known.join(missing).components().collect()
     })
-}
-
-/// Formats a path for a shell, with quotes if needed.
-fn shell_quote(folder: &Path) -> String {
-    let folder = folder.display().to_string();
-    let is_plain = folder.chars().all(|letter| letter.is_alphanumeric() || "/-_.".contains(letter));
-    if is_plain { folder } else { format!("'{}'", folder.replace('\'', "'\\''")) }
 }
 
 /// Replaces `PLACE` in a workflow with the package's folder within its repository.

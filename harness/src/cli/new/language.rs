@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_process::output::say;
 use protocol_program::templates::{C, GO, MANIFEST, PYTHON};
 
 use super::source::PackageSource;
 use super::{
     Failure, README, WORKFLOWS, canonical_path, check_name, fill_workflow_folder, repository_root,
-    shell_quote, write_files,
+    write_files,
 };
 
 const WORKFLOW: &str = include_str!("../../../new/program.yml");
@@ -56,7 +57,7 @@ pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str
     }
     say!("Next:\n");
     if folder != canonical_path(Path::new(".")) {
-        say!("  cd {}", shell_quote(asked));
+        say!("  cd {}", as_typed(&asked.to_string_lossy()));
     }
     for command in
         ["conformance", "run --scenario cost --protocol", "baseline exact --protocol", "gate --protocol"]
@@ -69,12 +70,13 @@ pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str
 /// Returns the arguments that tell `cargo install` where to find consensus-bench.
 fn arguments_to_install(source: &PackageSource) -> String {
     const PACKAGE: &str = "consensus-bench-suite";
-    let quoted = |text: &str| shell_quote(Path::new(text));
     match source {
-        PackageSource::Folder(clone) => format!("--path {}", shell_quote(&clone.join("benches"))),
-        PackageSource::Git { address, revision: None } => format!("--git {} {PACKAGE}", quoted(address)),
+        PackageSource::Folder(clone) => {
+            format!("--path {}", as_typed(&clone.join("benches").to_string_lossy()))
+        }
+        PackageSource::Git { address, revision: None } => format!("--git {} {PACKAGE}", as_typed(address)),
         PackageSource::Git { address, revision: Some(revision) } => {
-            format!("--git {} --rev {} {PACKAGE}", quoted(address), quoted(revision))
+            format!("--git {} --rev {} {PACKAGE}", as_typed(address), as_typed(revision))
         }
         PackageSource::Registry => format!("{PACKAGE}@{}", env!("CARGO_PKG_VERSION")),
     }

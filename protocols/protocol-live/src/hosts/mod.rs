@@ -59,9 +59,9 @@ impl HostSpec {
     }
 
     /// Returns the arguments, quoted if a shell interprets them on this host.
-    fn quote_args<'a>(&'a self, words: &'a [String]) -> impl Iterator<Item = String> + 'a {
-        let quoted = |word: &String| format!("'{}'", word.replace('\'', r"'\''"));
-        words.iter().map(move |word| if self.has_shell { quoted(word) } else { word.clone() })
+    fn quote_args(&self, words: &[String]) -> io::Result<Vec<String>> {
+        let quoted = |word: &String| shlex::try_quote(word).map(String::from).map_err(io::Error::other);
+        if self.has_shell { words.iter().map(quoted).collect() } else { Ok(words.to_vec()) }
     }
 }
 

@@ -44,7 +44,7 @@ impl Talk {
     /// Starts the program on a host.
     pub fn start(host: &HostSpec, program: &Agent) -> io::Result<Self> {
         let words: Vec<String> =
-            host.reach.iter().cloned().chain(host.quote_args(&program.command)).collect();
+            host.reach.iter().cloned().chain(host.quote_args(&program.command)?).collect();
         let (first, rest) = words.split_first().ok_or_else(|| io::Error::other("no program"))?;
         let failed = |error: io::Error| io::Error::new(error.kind(), format!("{first}: {error}"));
         let mut command = Command::new(first);

@@ -109,7 +109,7 @@ fn a_change_of_the_library_is_shown_with_its_function_and_blocks_nothing() {
 #[test]
 fn a_loss_under_a_setting_gets_a_command_with_that_setting() {
     let text = screen(&report([finding("idle/a/b_flag=1", metric::TOTAL_MESSAGES, 0.5)]));
-    assert!(text.contains("run --scenario idle/a --set b_flag=1"), "{text}");
+    assert!(text.contains("run --scenario idle/a --set 'b_flag=1'"), "{text}");
 }
 
 #[test]
