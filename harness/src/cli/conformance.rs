@@ -11,7 +11,7 @@ use consensus_bench_process::named_manifests::{self, NamedManifest};
 use consensus_bench_process::output::{say, with_own_command};
 use consensus_bench_run::manifests::read;
 use consensus_bench_run::suite::{Suite, SuiteError};
-use protocol_conformance::conformance::listed::{Verdict, of_crash_tolerant_log};
+use protocol_conformance::conformance::listed::{Verdict, of_program};
 use protocol_core::{
     Cluster, ClusterSpec, LaunchError, LaunchSpec, Operation, Order, Protocol, Replicas, Settings, Timing,
     Tunable, locked,
@@ -83,7 +83,7 @@ impl Conformance {
         let located = read(&named.path).map_err(Failure::usage)?;
         let with_settings = WithSettings::parse(program, &self.settings)?;
         let quiet = located.manifest.quiet_tunables();
-        let mut checks = of_crash_tolerant_log(program.description().abilities.leader_steps_down, &quiet);
+        let mut checks = of_program(program.description().abilities.leader_steps_down, &quiet);
         checks.retain(|check| self.check.as_ref().is_none_or(|text| check.name.contains(text)));
         if checks.is_empty() {
             return Err(Failure::usage(
@@ -95,7 +95,7 @@ impl Conformance {
         let next = || locked(&left).next().filter(|_| program.failure().is_none());
         let work = || {
             while let Some(check) = next() {
-                let (verdict, waited) = check.run_timed(&with_settings);
+                let (verdict, waited) = check.run(&with_settings);
                 let waited = waited.map(|time| format!(" (waited {time})")).unwrap_or_default();
                 match &verdict {
                     // The program's failure is reported below.

@@ -10,14 +10,8 @@
 //! ```
 //!
 //! A check that does not apply to the protocol is reported as ignored.
-//!
-//! The macros [`crash_tolerant_log`], [`byzantine_log`], [`registers`] and [`broadcast`] generate the same checks as
-//! ordinary tests. The standard runner can't ignore a test once it runs, so there such a check only prints a line.
 
 pub mod conformance;
-#[allow(missing_docs, clippy::unwrap_used, reason = "its functions are tests, and fail by panicking")]
-#[path = "conformance/dissemination.rs"]
-pub mod dissemination;
 mod runner;
 
 pub use runner::{Checks, run};

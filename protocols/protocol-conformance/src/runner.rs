@@ -11,7 +11,7 @@ use std::sync::Mutex;
 
 use protocol_core::{Protocol, locked};
 
-use crate::conformance::listed::{Check, Verdict, of_guarantee};
+use crate::conformance::listed::{Check, Options, Verdict, of_adapter};
 
 /// The variable that tells a process which check to run.
 const CHECK_VARIABLE: &str = "CONSENSUS_BENCH_CHECK";
@@ -27,30 +27,48 @@ const FLAGS_WITH_VALUE: [&str; 6] = ["--skip", "--test-threads", "--format", "--
 /// The checks for one protocol, which follow from the guarantee in its descriptor.
 pub struct Checks {
     protocol: Box<dyn Protocol>,
-    leader_steps_down: bool,
-    quiet_settings: &'static [&'static str],
+    options: Options,
 }
 
 impl Checks {
     /// Returns the checks for a protocol.
     pub fn of(protocol: impl Protocol + 'static) -> Checks {
-        Checks { protocol: Box::new(protocol), leader_steps_down: false, quiet_settings: &[] }
+        Checks { protocol: Box::new(protocol), options: Options::default() }
     }
 
-    /// Adds the checks for a leader that steps down when it loses contact with a majority.
-    pub fn leader_steps_down(self) -> Checks {
-        Checks { leader_steps_down: true, ..self }
+    /// Adds the checks for a leader that steps down when it loses contact with a majority, as with Raft's CheckQuorum
+    /// and PreVote.
+    pub fn leader_steps_down(mut self) -> Checks {
+        self.options.leader_steps_down = true;
+        self
     }
 
-    /// Names the tunables that need not show an effect.
-    pub fn quiet_settings(self, names: &'static [&'static str]) -> Checks {
-        Checks { quiet_settings: names, ..self }
+    /// Names the tunables that have no effect in the runs of `every_setting_takes_effect`.
+    pub fn quiet_settings(mut self, names: &'static [&'static str]) -> Checks {
+        self.options.quiet_settings = names;
+        self
+    }
+
+    /// Sets the values that each tunable is given besides the ends of its range and the size of the cluster. The default
+    /// is 1, 2 and 16. Fewer save time if a library is slow to simulate.
+    pub fn values_tried(mut self, values: &'static [f64]) -> Checks {
+        self.options.values_tried = values;
+        self
+    }
+
+    /// Demands of a broadcast protocol that `at_least` updates of a burst of `sent` reach all replicas. The default is
+    /// 500 of 500.
+    pub fn arriving(mut self, at_least: usize, sent: u64) -> Checks {
+        self.options.updates_arriving = at_least;
+        self.options.updates_sent = sent;
+        self
     }
 
     fn list(&self) -> impl Iterator<Item = (String, &dyn Protocol, Check<'static>)> {
         let protocol = &*self.protocol;
-        let module = self.protocol.descriptor().name.replace('-', "_");
-        let checks = of_guarantee(protocol, self.leader_steps_down, self.quiet_settings);
+        let descriptor = protocol.descriptor();
+        let module = descriptor.name.replace('-', "_");
+        let checks = of_adapter(descriptor.order, descriptor.fault_model, self.options);
         checks.into_iter().map(move |check| (format!("{module}::{}", check.name), protocol, check))
     }
 }
@@ -106,7 +124,7 @@ pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
     if let Some((_, protocol, check)) =
         std::env::var(CHECK_VARIABLE).ok().and_then(|index| all.get(index.parse::<usize>().ok()?))
     {
-        match check.run(*protocol) {
+        match check.run(*protocol).0 {
             Verdict::Passed => print(&format!("{VERDICT_MARKER}passed ")),
             Verdict::Skipped(why) => print(&format!("{VERDICT_MARKER}skipped {why}\0")),
             Verdict::Failed(why) => print(&format!("{VERDICT_MARKER}failed {why}\0")),
@@ -121,7 +139,9 @@ pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     print(&format!("\nrunning {} tests", wanted.len()));
-    report(&run_all(&wanted, &arguments), all.len() - wanted.len())
+    let (text, code) = report(&run_all(&wanted, &arguments), all.len() - wanted.len());
+    print(&text);
+    code.into()
 }
 
 /// Runs the checks with these indices and names, and prints a line for each.
@@ -186,8 +206,9 @@ fn run_in_child(index: usize) -> (Verdict, String) {
     (verdict, printed.into())
 }
 
-/// Prints the failures and the totals, and returns the exit code.
-fn report(verdicts: &[(&str, Verdict)], filtered: usize) -> ExitCode {
+/// Returns the text of the failures and the totals, and the exit code.
+fn report(verdicts: &[(&str, Verdict)], filtered: usize) -> (String, u8) {
+    let mut text = String::new();
     let mut passed = 0;
     let mut failed = 0;
     let mut ignored = 0;
@@ -198,18 +219,44 @@ fn report(verdicts: &[(&str, Verdict)], filtered: usize) -> ExitCode {
             Verdict::Failed(why) => {
                 failed += 1;
                 let flag = if cfg!(debug_assertions) { "" } else { "--release " };
-                print(&format!("\n---- {name} stdout ----\n{why}\nTo repeat it: cargo test {flag}{name}"));
+                text += &format!("\n---- {name} stdout ----\n{why}\nTo repeat it: cargo test {flag}{name}\n");
             }
         }
     }
     let (word, code) = if failed == 0 { ("ok", 0) } else { ("FAILED", EXIT_FAILED) };
-    print(&format!(
+    text += &format!(
         "\ntest result: {word}. {passed} passed; {failed} failed; {ignored} ignored; 0 measured; {filtered} filtered out\n"
-    ));
-    code.into()
+    );
+    (text, code)
 }
 
 /// Prints a line, and tolerates a closed pipe.
 fn print(line: &str) {
     writeln!(std::io::stdout(), "{line}").ok();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_untried_check_is_ignored_and_a_failure_says_how_to_repeat_it() {
+        let verdicts = [
+            ("toy::first", Verdict::Passed),
+            ("toy::second", Verdict::Skipped("it has no reads".into())),
+            ("toy::third", Verdict::Failed("command 7 is gone".into())),
+        ];
+        let (text, code) = report(&verdicts, 4);
+        assert_eq!(
+            text.replace("--release ", "").lines().filter(|line| !line.is_empty()).collect::<Vec<_>>(),
+            [
+                "---- toy::third stdout ----",
+                "command 7 is gone",
+                "To repeat it: cargo test toy::third",
+                "test result: FAILED. 1 passed; 1 failed; 1 ignored; 0 measured; 4 filtered out",
+            ]
+        );
+        assert_eq!(code, EXIT_FAILED);
+        assert_eq!(report(&verdicts[..2], 0).1, 0);
+    }
 }

@@ -4,61 +4,47 @@
 
 mod toy;
 
-use protocol_conformance::conformance::{failure, is_tried, is_tried_virtually, replay, size, tolerance};
+use protocol_conformance::conformance::listed::{Verdict, of_program};
+use protocol_conformance::conformance::{reads, replay, size};
+use protocol_core::Protocol;
 use toy::{InRealTimeOnly, Slip, WithSlip};
 
-protocol_conformance::crash_tolerant_log!(WithSlip(Slip::None));
-
-mod in_real_time_only {
-    use super::*;
-
-    protocol_conformance::crash_tolerant_log!(InRealTimeOnly(WithSlip(Slip::None)));
-}
-
-/// A log also passes the checks for registers.
-mod registers_in_real_time_only {
-    use super::*;
-
-    protocol_conformance::registers!(InRealTimeOnly(WithSlip(Slip::None)));
+fn verdict(protocol: &dyn Protocol, name: &str) -> Verdict {
+    of_program(false, &[]).iter().find(|check| check.name == name).unwrap().run(protocol).0
 }
 
 #[test]
 fn without_virtual_time_only_simulated_checks_are_skipped() {
     let toy = || WithSlip(Slip::None);
-    let check = ("counts", "what_replicas_count_adds_up");
-    assert!(is_tried_virtually(&toy(), check.0, check.1));
-    assert!(!is_tried_virtually(&InRealTimeOnly(toy()), check.0, check.1));
-    assert!(is_tried(&InRealTimeOnly(toy()), check.0, check.1));
+    let simulated = "what_replicas_count_adds_up";
+    assert_eq!(verdict(&toy(), simulated), Verdict::Passed);
+    let skipped = verdict(&InRealTimeOnly(toy()), simulated);
+    assert!(matches!(&skipped, Verdict::Skipped(why) if why.contains("needs virtual time")), "{skipped:?}");
+    assert_eq!(verdict(&InRealTimeOnly(toy()), "without_a_disk_nothing_is_flushed"), Verdict::Passed);
 }
 
 #[test]
-#[ignore = "it fails, and the next test looks at what it says"]
-fn a_check_that_fails() {
-    let protocol = WithSlip(Slip::PromisesTooMuch);
-    failure::run(
-        &protocol,
-        "the_tolerated_crashes_stop_no_one",
-        tolerance::the_tolerated_crashes_stop_no_one,
-    );
+fn a_check_that_was_not_tried_never_passes() {
+    let toy = WithSlip(Slip::None);
+    for name in ["the_tolerated_crashes_stop_no_one", "a_read_sees_the_last_write", "the_leader_moves"] {
+        assert!(matches!(verdict(&toy, name), Verdict::Skipped(_)), "{name}");
+    }
+    let in_ordinary_test = cause(|| reads::a_leader_that_was_replaced_answers_no_read(&toy));
+    assert!(in_ordinary_test.starts_with("not tried: "), "{in_ordinary_test}");
 }
 
 #[test]
-fn failure_report_has_cause_cluster_and_command_to_repeat() {
-    let program = std::env::current_exe().unwrap();
-    let mut test = std::process::Command::new(program);
-    test.args(["--exact", "a_check_that_fails", "--ignored", "--nocapture"]).env("RUST_BACKTRACE", "1");
-    let told = String::from_utf8(test.output().unwrap().stderr).unwrap();
-    let lines: Vec<&str> =
-        told.lines().filter(|line| !line.is_empty() && !line.contains("not tried")).collect();
-    assert_eq!(lines.len(), 3, "{told}");
+fn failure_has_requirement_cause_and_cluster_on_one_line() {
+    let verdict = verdict(&WithSlip(Slip::PromisesTooMuch), "the_tolerated_crashes_stop_no_one");
+    let Verdict::Failed(told) = verdict else { panic!("{verdict:?}") };
+    assert_eq!(told.lines().count(), 1, "{told}");
     assert!(
-        lines[0].starts_with("primary-backup: With as many replicas crashed as the descriptor tolerates")
-            && lines[0].contains(". Seen: command 10 got no answer: replica 0 leads")
-            && lines[0].contains("is down"),
+        told.starts_with("With as many replicas crashed as the descriptor tolerates")
+            && told.contains(". Seen: command 10 got no answer: replica 0 leads")
+            && told.contains("is down")
+            && told.contains("3 replicas in virtual time, seed 1"),
         "{told}"
     );
-    assert!(lines[1].contains("3 replicas in virtual time, seed 1"), "{told}");
-    assert_eq!(lines[2], "To repeat it: cargo test the_tolerated_crashes_stop_no_one");
 }
 
 /// Most protocols need three replicas. A protocol that needs more to tolerate a fault gets more.

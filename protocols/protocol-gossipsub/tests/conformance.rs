@@ -1,3 +1,8 @@
-//! Runs the conformance tests on the adapter.
+//! Runs the conformance checks on the adapter.
 
-protocol_conformance::broadcast!(protocol_gossipsub::Gossipsub, arriving: 100 of 100);
+use protocol_conformance::Checks;
+use protocol_gossipsub::Gossipsub;
+
+fn main() -> std::process::ExitCode {
+    protocol_conformance::run([Checks::of(Gossipsub).arriving(100, 100)])
+}

@@ -1,3 +1,8 @@
-//! Runs the conformance tests on the adapter.
+//! Runs the conformance checks on the adapter.
 
-protocol_conformance::byzantine_log!(protocol_hotstuff::HotStuff);
+use protocol_conformance::Checks;
+use protocol_hotstuff::HotStuff;
+
+fn main() -> std::process::ExitCode {
+    protocol_conformance::run([Checks::of(HotStuff)])
+}

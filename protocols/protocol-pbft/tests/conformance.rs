@@ -1,11 +1,8 @@
-//! Tests that PBFT conforms to the contract, with MACs and with signed votes.
+//! Runs the conformance checks on the adapter, with MACs and with signed votes.
 
+use protocol_conformance::Checks;
 use protocol_pbft::Pbft;
 
-protocol_conformance::byzantine_log!(Pbft::MAC);
-
-mod signed {
-    use super::*;
-
-    protocol_conformance::byzantine_log!(Pbft::SIGNED);
+fn main() -> std::process::ExitCode {
+    protocol_conformance::run([Checks::of(Pbft::MAC), Checks::of(Pbft::SIGNED)])
 }

@@ -1,6 +1,5 @@
-//! All tests of the adapter, in one program.
+//! The adapter's own tests, in one program.
 
 mod byzantine;
-mod conformance;
 mod planted;
 mod simulation;

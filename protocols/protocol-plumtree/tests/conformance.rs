@@ -1,3 +1,8 @@
-//! Runs the conformance suite on the adapter.
+//! Runs the conformance checks on the adapter.
 
-protocol_conformance::broadcast!(protocol_plumtree::Plumtree);
+use protocol_conformance::Checks;
+use protocol_plumtree::Plumtree;
+
+fn main() -> std::process::ExitCode {
+    protocol_conformance::run([Checks::of(Plumtree)])
+}

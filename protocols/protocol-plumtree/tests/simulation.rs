@@ -1,7 +1,7 @@
 //! Tests of the cost of broadcast trees, in virtual time.
 #![allow(clippy::unwrap_used)]
 
-use protocol_conformance::dissemination::{MILLISECOND, SECOND, launch, times, updates};
+use protocol_conformance::conformance::dissemination::{MILLISECOND, SECOND, launch, times, updates};
 use protocol_core::{
     Command, CommandId, Fault, MessageKind, Observation, Protocol, ReplicaId, SimulationSpec, Time,
 };

@@ -1,11 +1,8 @@
-//! Runs the conformance suite on the adapter.
+//! Runs the conformance checks on the adapter.
 
-use protocol_conformance::conformance::recovery;
+use protocol_conformance::Checks;
 use protocol_raft_rs::RaftRs;
 
-protocol_conformance::crash_tolerant_log!(RaftRs, leader_steps_down);
-
-#[tokio::test]
-async fn a_follower_beyond_the_kept_log_gets_a_snapshot() {
-    recovery::a_follower_beyond_the_kept_log_gets_a_snapshot(&RaftRs, Default::default(), 30_000).await;
+fn main() -> std::process::ExitCode {
+    protocol_conformance::run([Checks::of(RaftRs).leader_steps_down()])
 }

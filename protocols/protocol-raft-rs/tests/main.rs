@@ -1,5 +1,5 @@
-//! All tests of the adapter, in one executable.
+//! The adapter's own tests, in one program.
 
-mod conformance;
 mod rare_settings;
+mod real_time;
 mod simulation;

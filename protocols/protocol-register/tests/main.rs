@@ -1,4 +1,4 @@
-//! All tests of the adapter, in one program.
+//! The adapter's own tests, in one program.
 
-mod conformance;
+mod real_time;
 mod simulation;

@@ -1,4 +1,9 @@
-//! Runs the conformance suite on the adapter.
+//! Runs the conformance checks on the adapter.
 
-// SWIM cannot recover missed updates.
-protocol_conformance::broadcast!(protocol_swim::Swim, arriving: 10 of 30);
+use protocol_conformance::Checks;
+use protocol_swim::Swim;
+
+fn main() -> std::process::ExitCode {
+    // SWIM cannot recover missed updates.
+    protocol_conformance::run([Checks::of(Swim).arriving(10, 30)])
+}

@@ -1,4 +1,3 @@
-//! All tests of the adapter, in one executable.
+//! The adapter's own tests, in one program.
 
-mod conformance;
 mod simulation;

@@ -1,7 +1,7 @@
 //! Gossip and failure detection in virtual time.
 #![allow(clippy::unwrap_used)]
 
-use protocol_conformance::dissemination::{MILLISECOND, SECOND, launch, times, updates};
+use protocol_conformance::conformance::dissemination::{MILLISECOND, SECOND, launch, times, updates};
 use protocol_core::{Fault, MessageKind, ReplicaId, Simulation, Time};
 use protocol_swim::Swim;
 

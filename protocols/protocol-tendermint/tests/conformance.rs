@@ -1,11 +1,8 @@
-//! Tests that the library conforms to the contract, with MACs and with signatures.
+//! Runs the conformance checks on the adapter, with MACs and with signatures.
 
+use protocol_conformance::Checks;
 use protocol_tendermint::Tendermint;
 
-protocol_conformance::byzantine_log!(Tendermint::CODES);
-
-mod signatures {
-    use super::*;
-
-    protocol_conformance::byzantine_log!(Tendermint::SIGNATURES);
+fn main() -> std::process::ExitCode {
+    protocol_conformance::run([Checks::of(Tendermint::CODES), Checks::of(Tendermint::SIGNATURES)])
 }

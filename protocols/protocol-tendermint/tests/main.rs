@@ -1,5 +1,4 @@
-//! All tests of the adapter, in one program.
+//! The adapter's own tests, in one program.
 
 mod byzantine;
-mod conformance;
 mod simulation;

@@ -88,25 +88,16 @@ fn add_tests(package: &Path, name: &str) -> Result<(), Failure> {
     let manifest = manifest.parse::<toml::Table>().unwrap_or_default();
     let called = |table: &str| manifest.get(table)?.get("name")?.as_str().map(|name| name.replace('-', "_"));
     let library = called("lib").or_else(|| called("package")).unwrap_or_else(|| "my_suite".into());
-    let protocol = format!("{library}::{module}::{}", type_name_for(name));
-    let test = format!("mod {module} {{\n    protocol_conformance::crash_tolerant_log!({protocol});\n}}\n");
+    let entry = format!("Checks::of({library}::{module}::{}),", type_name_for(name));
     let file = package.join(TESTS);
-    match std::fs::read_to_string(&file) {
-        Ok(others) => {
-            let entry = format!("Checks::of({protocol}),");
-            let text = match others.split_once(LIST_END_MARKER) {
-                Some((before, after)) => format!("{before}{entry}\n        {LIST_END_MARKER}{after}"),
-                None if others.contains("fn main(") => {
-                    say!("now add to the list in {}:\n\n  {entry}\n", file.display());
-                    return Ok(());
-                }
-                // Packages of earlier versions have a module of ordinary tests for each protocol.
-                None => format!("{}\n\n{test}", others.trim_end()),
-            };
-            write(&file, &text)?;
+    match std::fs::read_to_string(&file).unwrap_or_default().split_once(LIST_END_MARKER) {
+        Some((before, after)) => {
+            write(&file, &format!("{before}{entry}\n        {LIST_END_MARKER}{after}"))?;
             say!("added its tests to {}", file.display());
         }
-        Err(_) => say!("now add to your tests:\n\n{test}"),
+        None => {
+            say!("now add to the list of `protocol_conformance::run` in {}:\n\n  {entry}\n", file.display())
+        }
     }
     Ok(())
 }

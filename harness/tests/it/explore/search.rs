@@ -133,7 +133,7 @@ fn varied_schedules_find_timing_dependent_bugs() {
 fn faults_of_disks_are_found_by_the_conformance_suite() {
     type Check = fn(&dyn Protocol);
     let checks: [(Planted, Check); 3] = [
-        (Planted::SkipSync, disks::nothing_is_acknowledged_while_too_many_disks_stand_still),
+        (Planted::SkipSync, disks::nothing_is_acknowledged_while_too_many_disks_stall),
         (Planted::GoOnAfterFailedFlush, disks::what_was_acknowledged_outlasts_a_failed_flush),
         (Planted::AcceptTornRecord, recovery::a_crash_of_all_at_any_moment_loses_nothing_acknowledged),
     ];

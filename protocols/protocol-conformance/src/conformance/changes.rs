@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use protocol_core::{Change, Members, Protocol, ReplicaId, Simulation, SimulationSpec};
 
+use super::failure::not_tried;
 use super::virtual_time::{crash, leader, one_by_one, restart, run_for};
-use super::{agree, not_tried, size};
+use super::{agree, size};
 
 /// The interval at which a change is requested again. `MAX_ATTEMPTS` is the maximum number of requests.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -20,7 +21,7 @@ fn launch_if_supported(
     change: &Change,
 ) -> Option<Box<dyn Simulation>> {
     if !protocol.supports(change) {
-        not_tried(protocol, &format!("{change:?}"), "its adapter does not support it");
+        not_tried(&format!("{change:?}"), "its adapter does not support it");
         return None;
     }
     let spec = SimulationSpec::uniform(replicas, Duration::from_millis(1), 1);

@@ -7,9 +7,10 @@ use protocol_core::{
 };
 
 use super::bench::Bench;
+use super::failure::not_tried;
 use super::power::cut_between;
 use super::virtual_time::{all_answered, closed_loop, crash, outlast_timeouts, restart, run_for, submit};
-use super::{agree, not_tried, size, spec};
+use super::{agree, size, spec};
 
 /// A time that is long enough to elect another leader, if that is possible.
 const ELECTION_WAIT: Duration = Duration::from_secs(3);
@@ -26,7 +27,7 @@ fn launch(protocol: &dyn Protocol, seed: u64, check: &str) -> Option<(Box<dyn Si
     spec.costs.fsync_ns = 500_000.0;
     let mut simulation = protocol.simulate(&spec).unwrap();
     if let Err(why) = simulation.break_disk(ReplicaId(0), DiskFault::Heal) {
-        not_tried(protocol, check, &why.why);
+        not_tried(check, &why.why);
         return None;
     }
     let mut all: Vec<ReplicaId> = ReplicaId::all(size(protocol)).collect();
@@ -102,7 +103,7 @@ pub async fn a_follower_comes_back_from_every_fault_of_its_disk(protocol: &dyn P
         let follower = ReplicaId((bench.leader().await.0 + 1) % size(protocol) as u32);
         if let Err(why) = bench.cluster.break_disk(follower, fault).await {
             let check = "a_follower_comes_back_from_every_fault_of_its_disk";
-            not_tried(protocol, check, &why.why);
+            not_tried(check, &why.why);
             return bench.stop().await;
         }
         bench.commit(20).await;
@@ -122,7 +123,3 @@ pub async fn a_follower_comes_back_from_every_fault_of_its_disk(protocol: &dyn P
     }
     bench.stop().await;
 }
-
-/// The name of this check in released versions.
-#[doc(hidden)]
-pub use nothing_is_acknowledged_while_too_many_disks_stall as nothing_is_acknowledged_while_too_many_disks_stand_still;

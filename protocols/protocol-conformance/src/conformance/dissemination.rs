@@ -9,9 +9,8 @@ use protocol_core::{
     Simulation, SimulationSpec, SubmitError, Time, submit_and_wait,
 };
 
-use crate::conformance::bench::Bench;
-use crate::conformance::failure::on_check_thread;
-use crate::conformance::has_virtual_time;
+use super::bench::Bench;
+use super::failure::on_check_thread;
 
 pub const MILLISECOND: u64 = 1_000_000;
 pub const SECOND: u64 = 1_000 * MILLISECOND;
@@ -172,9 +171,6 @@ async fn commit(cluster: &Arc<dyn Cluster>, ids: std::ops::Range<u64>) -> Vec<u6
 }
 
 pub fn the_same_seed_gives_the_same_run(protocol: &dyn Protocol) {
-    if !has_virtual_time(protocol, "the_same_seed_gives_the_same_run") {
-        return;
-    }
     let traces = [Trace::default(), Trace::default()];
     let [first, again] = [0, 1].map(|index| on_check_thread(|| run_with_faults(protocol, 7, &traces[index])));
     if let Some(difference) = traces[0].difference(&traces[1]) {
@@ -209,9 +205,6 @@ fn run_with_faults(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> (Vec<An
 }
 
 pub fn a_replica_that_came_back_gets_what_is_new(protocol: &dyn Protocol) {
-    if !has_virtual_time(protocol, "a_replica_that_came_back_gets_what_is_new") {
-        return;
-    }
     let mut simulation = launch(protocol, 9, 3);
     assert!(
         !times(&updates(&mut *simulation, 0..20, 100)).is_empty(),
@@ -234,9 +227,6 @@ pub fn a_replica_that_came_back_gets_what_is_new(protocol: &dyn Protocol) {
 
 /// Checks that an update times out, rather than succeeds, while a live replica cannot receive it.
 pub fn a_replica_cut_off_is_waited_for_in_vain(protocol: &dyn Protocol) {
-    if !has_virtual_time(protocol, "a_replica_cut_off_is_waited_for_in_vain") {
-        return;
-    }
     let mut simulation = launch(protocol, 5, 1);
     assert!(
         !times(&updates(&mut *simulation, 0..20, 100)).is_empty(),
@@ -264,9 +254,6 @@ pub fn a_replica_cut_off_is_waited_for_in_vain(protocol: &dyn Protocol) {
 /// Checks that replicas which found and lost each other over very lossy links form one cluster again once the links are
 /// good. No link notification or restart tells them about the change.
 pub fn bad_links_leave_no_split(protocol: &dyn Protocol) {
-    if !has_virtual_time(protocol, "bad_links_leave_no_split") {
-        return;
-    }
     for seed in 0..10 {
         let mut simulation = launch(protocol, 5, seed);
         let pairs = ReplicaId::all(5).flat_map(|from| ReplicaId::all(5).map(move |to| (from, to)));
@@ -285,9 +272,6 @@ pub fn bad_links_leave_no_split(protocol: &dyn Protocol) {
 /// Checks that an update whose origin crashes either reaches all other replicas, or reaches none and times out. No
 /// replica may deliver it twice.
 pub fn an_origin_that_dies_leaves_one_update_or_none(protocol: &dyn Protocol) {
-    if !has_virtual_time(protocol, "an_origin_that_dies_leaves_one_update_or_none") {
-        return;
-    }
     let mut simulation = launch(protocol, 5, 2);
     assert!(
         !times(&updates(&mut *simulation, 0..20, 100)).is_empty(),

@@ -1,5 +1,5 @@
-//! The report of a failed check: its requirement, the observed result, the cluster and seed, and the command to repeat
-//! it. The report is one paragraph. Ordinary backtraces are suppressed, because their hundred lines would hide it.
+//! The verdict of a check. A failure is one paragraph with the requirement, the observed result, the cluster and the
+//! seed. Ordinary backtraces are suppressed, because their hundred lines would hide it.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -28,11 +28,10 @@ thread_local! {
 
 #[derive(Default)]
 struct RunningCheck {
-    protocol: &'static str,
     check: String,
     cluster: String,
-    /// The latest panic message if the caller reports failures itself, or `None` if they are printed.
-    caught: Option<String>,
+    /// The latest panic message.
+    caught: String,
     /// The reason why the check, or a part of it, was skipped.
     not_tried: Option<String>,
     /// Whether the whole check was skipped.
@@ -46,18 +45,6 @@ struct RunningCheck {
 pub(super) enum Clock {
     Real,
     Virtual,
-}
-
-/// Runs a check, which receives the protocol and fails by panicking.
-pub fn run(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) {
-    let _guard = begin_check(protocol, check);
-    // A replica that fails with an error unwinds without a message.
-    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run(&LaunchRecorder(protocol)))) {
-        match panic.downcast::<LaunchError>() {
-            Ok(error) => panic!("{error}"),
-            Err(panic) => std::panic::resume_unwind(panic),
-        }
-    }
 }
 
 /// Runs a part of this thread's check on a fresh thread, which is needed to compare two simulations.
@@ -82,15 +69,14 @@ pub enum Verdict {
     Failed(String),
 }
 
-/// Runs a check, and returns its outcome instead of printing it. The text says how long the check waited for something
-/// that must not happen, if it did.
-pub(super) fn run_for_verdict(
+/// Runs a check, which receives the protocol and fails by panicking. The text says how long the check waited for
+/// something that must not happen, if it did.
+pub(super) fn run(
     protocol: &dyn Protocol,
     check: &str,
     run: impl FnOnce(&dyn Protocol),
 ) -> (Verdict, Option<String>) {
-    let _guard = begin_check(protocol, check);
-    RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.caught = Some(String::new())));
+    begin_check(check);
     let ended = catch_unwind(AssertUnwindSafe(|| run(&LaunchRecorder(protocol))));
     let RunningCheck { caught, cluster, not_tried, is_skipped, waited, .. } =
         RUNNING.take().unwrap_or_default();
@@ -106,8 +92,8 @@ pub(super) fn run_for_verdict(
             not_tried.filter(|_| is_skipped || cluster.is_empty()).map_or(Verdict::Passed, Verdict::Skipped)
         }
         Err(panic) => {
-            let cause =
-                panic.downcast_ref::<LaunchError>().map(ToString::to_string).or(caught).unwrap_or_default();
+            // A replica that fails with an error unwinds without a message.
+            let cause = panic.downcast_ref::<LaunchError>().map_or(caught, ToString::to_string);
             Verdict::Failed(format!(
                 "{} ({})",
                 with_requirement(check, &cause),
@@ -132,59 +118,36 @@ pub(super) fn forget_launch() {
     RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.cluster.clear()));
 }
 
-/// Stores the reason for a skip for the caller of [`run_for_verdict`]. Returns `false` if there is no such caller.
-pub(super) fn record_skip(what: &str, why: &str) -> bool {
-    RUNNING.with_borrow_mut(|running| {
-        running
-            .as_mut()
-            .filter(|one| one.caught.is_some())
-            .map(|one| {
-                (one.not_tried, one.is_skipped) = (Some(why.into()), one.is_skipped || one.check == what)
-            })
-            .is_some()
-    })
+/// Records that this thread's check, or the part `what` of it, was not tried.
+///
+/// # Panics
+///
+/// Panics if an ordinary test has called the check, because that test would count as passed.
+pub(super) fn not_tried(what: &str, why: &str) {
+    let is_recorded = RUNNING.with_borrow_mut(|running| {
+        let Some(running) = running else { return false };
+        running.not_tried = Some(why.into());
+        running.is_skipped |= running.check == what;
+        true
+    });
+    assert!(is_recorded, "not tried: {what}: {why}");
 }
 
-fn begin_check(protocol: &dyn Protocol, check: &str) -> ClearOnDrop {
+fn begin_check(check: &str) {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = take_hook();
         set_hook(Box::new(move |panic| {
             protocol_core::panics::note(panic);
-            let keep = |running: &mut Option<RunningCheck>| {
-                running.as_mut()?.caught.as_mut().map(|caught| *caught = describe_panic(panic))
-            };
-            if RUNNING.with_borrow_mut(keep).is_some() {
-                return;
-            }
-            let told =
-                RUNNING.with_borrow(|running| running.as_ref().map(|running| format_report(running, panic)));
-            if told.is_none() || std::env::var("RUST_BACKTRACE").is_ok_and(|wanted| wanted == "full") {
+            let kept = RUNNING.with_borrow_mut(|running| {
+                running.as_mut().map(|running| running.caught = describe_panic(panic))
+            });
+            if kept.is_none() || std::env::var("RUST_BACKTRACE").is_ok_and(|wanted| wanted == "full") {
                 usual(panic);
             }
-            told.iter().for_each(|told| eprintln!("{told}"));
         }));
     });
-    let running = RunningCheck {
-        protocol: protocol.descriptor().name,
-        check: check.into(),
-        cluster: String::new(),
-        caught: None,
-        not_tried: None,
-        is_skipped: false,
-        waited: None,
-    };
-    RUNNING.set(Some(running));
-    ClearOnDrop
-}
-
-/// A guard that clears the running check on drop, because the next test may use the same thread.
-struct ClearOnDrop;
-
-impl Drop for ClearOnDrop {
-    fn drop(&mut self) {
-        RUNNING.set(None);
-    }
+    RUNNING.set(Some(RunningCheck { check: check.into(), ..RunningCheck::default() }));
 }
 
 fn describe_panic(panic: &PanicHookInfo) -> String {
@@ -211,15 +174,6 @@ fn reword_assert_eq(cause: &str) -> Option<String> {
 /// a failed test.
 fn with_requirement(check: &str, cause: &str) -> String {
     demands::requirement(check).map_or_else(|| cause.to_string(), |demand| format!("{demand} Seen: {cause}"))
-}
-
-fn format_report(running: &RunningCheck, panic: &PanicHookInfo) -> String {
-    let cause = with_requirement(&running.check, &describe_panic(panic));
-    let place =
-        panic.location().map(|place| format!(", {}:{}", place.file(), place.line())).unwrap_or_default();
-    let RunningCheck { protocol, check, cluster, .. } = running;
-    let flag = if cfg!(debug_assertions) { "" } else { "--release " };
-    format!("\n{protocol}: {cause}\n({check}{cluster}{place})\nTo repeat it: cargo test {flag}{check}\n")
 }
 
 /// A wrapper that records each launch of a protocol. It forwards every method of [`Protocol`] that callers use.

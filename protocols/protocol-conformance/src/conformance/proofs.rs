@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use protocol_core::{Behaviour, ClusterSpec, CommandId, Fault, Protocol, ReplicaId, SimulationSpec};
 
+use super::failure::not_tried;
 use super::virtual_time::{closed_loop, command, crash, leader, run_for, submit};
-use super::{agree, not_tried, size};
+use super::{agree, size};
 
 /// A time that is long enough for many views.
 const MANY_VIEWS_WAIT: Duration = Duration::from_secs(3);
@@ -21,7 +22,7 @@ pub fn votes_without_valid_proofs_do_not_count(protocol: &dyn Protocol) {
     let replicas = size(protocol);
     if !descriptor.particulars.behaviours.contains(&Behaviour::CorruptSignatures) {
         let why = "its replicas do not support the behaviour corrupt_signatures";
-        return not_tried(protocol, "votes_without_valid_proofs_do_not_count", why);
+        return not_tried("votes_without_valid_proofs_do_not_count", why);
     }
     let tolerated = (descriptor.tolerates)(replicas, &Default::default());
     let mut simulation = protocol.simulate(&spec(protocol)).unwrap();
@@ -49,11 +50,7 @@ pub fn forged_commands_are_never_applied(protocol: &dyn Protocol) {
     let spec = spec(protocol);
     let made = protocol.replicas(ClusterSpec::from(&spec)).ok();
     let Some(replicas) = made.and_then(|replicas| replicas.with_forged_commands(is_forged)) else {
-        return not_tried(
-            protocol,
-            "forged_commands_are_never_applied",
-            "its clients do not authenticate commands",
-        );
+        return not_tried("forged_commands_are_never_applied", "its clients do not authenticate commands");
     };
     let mut simulation = replicas.simulate(&spec).unwrap();
     for id in 0..COMMANDS {

@@ -8,9 +8,9 @@ use protocol_core::{
     Answered, Fault, Mix, Operation, Protocol, ReplicaId, Settings, Simulation, SimulationSpec, Tunable,
 };
 
-use super::failure::{Clock, brief, record_wait};
+use super::failure::{Clock, brief, not_tried, record_wait};
+use super::size;
 use super::virtual_time::{NEVER, command, one_by_one, run_for, submit};
-use super::{not_tried, size};
 
 /// The time within which an isolated leader learns that it no longer leads.
 const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -115,7 +115,7 @@ impl RegisterCluster {
 pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
     for flag in [None, Some(Operation::LOG_READS), Some(Operation::LEASE_READS)] {
         let Some(mut cluster) = RegisterCluster::launch(protocol, flag.as_ref()) else {
-            not_tried(protocol, "a read mode", "its tunables do not offer this read mode");
+            not_tried("a read mode", "its tunables do not offer this read mode");
             continue;
         };
         cluster.read_first();
@@ -133,11 +133,7 @@ pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
 /// Checks that an isolated leader answers no read with stale data while another leader accepts writes.
 pub fn a_leader_that_was_replaced_answers_no_read(protocol: &dyn Protocol) {
     let Some(old) = stale_reads(protocol, None) else {
-        return not_tried(
-            protocol,
-            "a_leader_that_was_replaced_answers_no_read",
-            "it does not support reads",
-        );
+        return not_tried("a_leader_that_was_replaced_answers_no_read", "it does not support reads");
     };
     assert_eq!(old, 0, "reads that the old leader answered with an overwritten value");
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use protocol_core::{Protocol, ReplicaId, Simulation, SimulationSpec};
 
+use super::failure::not_tried;
 use super::virtual_time::{all_answered, closed_loop, crash, leader, outlast_timeouts, restart, submit};
-use super::{agree, not_tried, size, size_that_bears_more};
+use super::{agree, size, size_that_bears_more};
 
 /// Returns the test cases: the cluster size, the number of faults that it tolerates, and whether the leader is among
 /// the crashed replicas. They cover the usual size, and the next one that tolerates more.
@@ -20,7 +21,7 @@ fn cases(protocol: &dyn Protocol) -> Vec<(usize, usize, bool)> {
             "no cluster size tolerates more faults than the {} that {least} replicas tolerate",
             tolerates(least)
         );
-        not_tried(protocol, "a larger cluster that tolerates more", &why);
+        not_tried("a larger cluster that tolerates more", &why);
     }
     let sizes = [(least, false), (least, true)].into_iter().chain(more.map(|size| (size, true)));
     sizes.map(|(replicas, with_leader)| (replicas, tolerates(replicas), with_leader)).collect()
@@ -71,7 +72,3 @@ pub fn one_crash_more_stops_all_commits(protocol: &dyn Protocol) {
         agree(protocol, &mut *simulation, replicas, 20);
     }
 }
-
-/// The name of this check in released versions.
-#[doc(hidden)]
-pub use one_crash_more_stops_all_commits as one_crash_more_stops_everyone_and_no_one_lies;

@@ -1,6 +1,6 @@
 //! Checks that tunables take effect: with the same seed, a different value must give a different, correct run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use protocol_core::{
@@ -41,18 +41,19 @@ pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried
         backgrounds.any(|background| has_effect(protocol, tunable, tried, &background))
     };
     let hidden = all.iter().filter(|tunable| !shows(tunable)).map(|tunable| tunable.name);
-    assert_eq!(hidden.collect::<Vec<_>>(), quiet, "settings that have no effect");
+    let quiet: BTreeSet<_> = quiet.iter().copied().collect();
+    assert_eq!(hidden.collect::<BTreeSet<_>>(), quiet, "settings that have no effect");
 }
 
-/// Checks that the tunables which `is_checked` selects have an effect. Nothing is expected of the others.
-pub(super) fn settings_take_effect(protocol: &dyn Protocol, is_checked: impl Fn(&str) -> bool) {
+/// Checks that all tunables but those in `quiet` have an effect. Nothing is expected of those.
+pub(super) fn other_settings_take_effect(protocol: &dyn Protocol, quiet: &[&str]) {
     let all = usual_tunables(protocol);
     let replicas = size(protocol) as f64;
     let shows = |tunable: &Tunable| {
         backgrounds(&all, tunable, replicas)
             .any(|background| has_effect(protocol, tunable, &TRIED, &background))
     };
-    let hidden = all.iter().filter(|tunable| is_checked(tunable.name) && !shows(tunable));
+    let hidden = all.iter().filter(|tunable| !quiet.contains(&tunable.name) && !shows(tunable));
     let hidden: Vec<_> = hidden.map(|tunable| tunable.name).collect();
     assert!(hidden.is_empty(), "these settings change nothing: {}", hidden.join(", "));
 }

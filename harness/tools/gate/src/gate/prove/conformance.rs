@@ -75,9 +75,8 @@ pub(super) fn run(
     progress(&format!("conformance tests of {packages}"));
     let Conformance { passed, failed, .. } = cargo_test(&found.packages, &[], tree, target)?;
     if passed == 0 && failed.is_empty() {
-        let reason = format!(
-            "{packages} has no tests: call a macro of `{CONFORMANCE_PACKAGE}` in tests/conformance.rs"
-        );
+        let reason =
+            format!("{packages} has no tests: call `protocol_conformance::run` in tests/conformance.rs");
         return Err(ProveError::Tests { reason });
     }
     Ok(Conformance { passed, failed, ..found })
@@ -180,7 +179,10 @@ fn parse_test_output(printed: &str) -> Conformance {
             line.strip_prefix("---- ").and_then(|line| line.strip_suffix(" stdout ----"))
         {
             let mut reason = None;
-            while let Some(line) = lines.next_if(|line| !line.starts_with("---- ") && *line != "failures:") {
+            let ends_message = |line: &str| {
+                line.starts_with("---- ") || line.starts_with("test result: ") || line == "failures:"
+            };
+            while let Some(line) = lines.next_if(|line| !ends_message(line)) {
                 // The message is on the line after the panic's location.
                 let is_place = line.starts_with("thread ") && line.contains(" panicked at ");
                 if !is_place && !line.trim().is_empty() && reason.is_none() {
@@ -227,6 +229,26 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
         assert_eq!(found.passed, 42);
         let name = "log::commits_are_durable".to_string();
         assert_eq!(found.failed, [FailedTest { name, reason: "command 17 is gone after a crash".into() }]);
+    }
+
+    #[test]
+    fn output_of_the_conformance_runner_is_read_and_untried_checks_do_not_count() {
+        let of_runner = "
+running 6 tests
+test toy::reads ... ignored, not tried: it does not support reads
+
+---- toy::commits stdout ----
+command 7 is gone
+To repeat it: cargo test toy::commits
+
+test result: FAILED. 4 passed; 1 failed; 1 ignored; 0 measured; 0 filtered out
+";
+        let found = parse_test_output(&format!("{of_runner}{PRINTED}"));
+        assert_eq!((found.passed, found.failed.len()), (46, 2));
+        assert_eq!(
+            found.failed[0],
+            FailedTest { name: "toy::commits".into(), reason: "command 7 is gone".into() }
+        );
     }
 
     /// Returns a workspace with an adapter that has conformance tests, its library outside the workspace, a second

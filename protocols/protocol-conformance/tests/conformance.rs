@@ -1,0 +1,31 @@
+//! Runs the conformance checks on the contract's example, with and without virtual time.
+
+mod toy;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use protocol_conformance::Checks;
+use protocol_core::{Cluster, Descriptor, LaunchError, LaunchSpec, Protocol};
+use toy::{InRealTimeOnly, Slip, WithSlip};
+
+/// The example without virtual time, under a name that tells its checks from the others.
+struct Renamed(InRealTimeOnly);
+
+#[async_trait]
+impl Protocol for Renamed {
+    fn descriptor(&self) -> Descriptor {
+        Descriptor { name: "in-real-time-only", ..self.0.descriptor() }
+    }
+
+    async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
+        self.0.launch(spec).await
+    }
+}
+
+fn main() -> std::process::ExitCode {
+    protocol_conformance::run([
+        Checks::of(WithSlip(Slip::None)),
+        Checks::of(Renamed(InRealTimeOnly(WithSlip(Slip::None)))),
+    ])
+}
