@@ -13,7 +13,6 @@ mod append_stream;
 mod changes;
 mod cluster;
 mod disk;
-mod environment;
 mod gate;
 mod hosted;
 mod log_store;
@@ -40,7 +39,6 @@ use protocol_core::{
 
 use network::TransportConfig;
 
-pub use environment::{Environment, RealTime};
 pub use gate::GatedRuntime;
 pub use log_store::LogStore;
 pub use responder::Responder;

@@ -6,7 +6,6 @@
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
-use std::marker::PhantomData;
 use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -21,7 +20,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
 
 use crate::disk::Disk;
-use crate::environment::{Environment, RealTime};
 use crate::hosted::Port;
 use crate::marks::EntryTimes;
 use crate::types::{Entry, LogId, SnapshotMeta, TypeConfig, Vote, decode, encode, entries_len, serde_len};
@@ -62,14 +60,13 @@ impl Wire for Record {
 
 /// The log of one replica. Clones share it.
 #[derive(Clone)]
-pub struct LogStore<E: Environment = RealTime> {
+pub struct LogStore {
     id: u64,
     log: Arc<Mutex<Log>>,
     /// The times at which the entries that this replica appended as leader became durable.
     flushed: Arc<EntryTimes<LogId>>,
     /// The times at which this replica committed entries as leader, if they are noted.
     committed: Option<Arc<EntryTimes<LogId>>>,
-    environment: PhantomData<E>,
 }
 
 #[derive(Default)]
@@ -129,7 +126,7 @@ impl LogStore {
 
     fn from_log(id: ReplicaId, log: Log) -> Self {
         let log = Arc::new(Mutex::new(log));
-        LogStore { id: id.0.into(), log, flushed: Arc::default(), committed: None, environment: PhantomData }
+        LogStore { id: id.0.into(), log, flushed: Arc::default(), committed: None }
     }
 
     /// Sets whether appends that queue up behind a flush share the next flush. This has no effect on an in-memory log.
@@ -138,9 +135,7 @@ impl LogStore {
             wal.commit_in_groups(group);
         }
     }
-}
 
-impl<E: Environment> LogStore<E> {
     /// Returns whether the log is empty, as it is before a cluster's first launch.
     pub(crate) fn is_pristine(&self) -> bool {
         let log = self.log();
@@ -271,7 +266,7 @@ impl<E: Environment> LogStore<E> {
     }
 }
 
-impl<E: Environment> Debug for LogStore<E> {
+impl Debug for LogStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("LogStore").field("id", &self.id).finish_non_exhaustive()
     }
@@ -388,7 +383,7 @@ impl Log {
     }
 }
 
-impl<E: Environment> RaftLogReader<TypeConfig<E>> for LogStore<E> {
+impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -402,10 +397,10 @@ impl<E: Environment> RaftLogReader<TypeConfig<E>> for LogStore<E> {
     }
 }
 
-impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
+impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig<E>>, io::Error> {
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
         let log = self.log();
         let last = log.entries.range(log.purged_len..).next_back().map(|entry| entry.log_id);
         Ok(LogState { last_purged_log_id: log.purged, last_log_id: last.or(log.purged) })
@@ -433,7 +428,7 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
         Ok(())
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig<E>>) -> Result<(), io::Error>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> Result<(), io::Error>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,

@@ -6,7 +6,6 @@ use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
 use protocol_core::{Application, ClientRule, CommandId, Mix, Operation, ReplicaId, Settings};
 
-use crate::environment::Ticket;
 use crate::responder::RequestTicket;
 use crate::types::Raft;
 
@@ -73,7 +72,7 @@ impl Reads {
             };
             // If the library has stopped or the wait times out, dropping the tickets returns the reads to the client.
             if let Ok(Ok(_)) = linearizer.try_await_ready(&raft, timeout).await {
-                reads.into_iter().for_each(Ticket::read);
+                reads.into_iter().for_each(RequestTicket::read);
             }
         }
     }

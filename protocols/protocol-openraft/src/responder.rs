@@ -18,7 +18,6 @@ use protocol_core::{
     SubmitError, locked,
 };
 
-use crate::environment::{Environment, RealTime, Ticket};
 use crate::hosted::Port;
 use crate::marks::EntryTimes;
 use crate::types::{LogId, Proposal, Raft, TypeConfig};
@@ -192,25 +191,24 @@ impl RequestTable {
 }
 
 /// The responder of a client's write.
-pub(crate) type WriteResponder<E = RealTime> = Responder<ClientWriteResult<TypeConfig<E>>, E>;
+pub(crate) type WriteResponder = Responder<ClientWriteResult<TypeConfig>>;
 
 /// The receiver of one result from the library. The function pointer lets one type serve all result types, as the
 /// library requires.
-pub struct Responder<T, E: Environment = RealTime> {
-    ticket: E::Ticket,
-    complete: fn(E::Ticket, T),
+pub struct Responder<T> {
+    ticket: RequestTicket,
+    complete: fn(RequestTicket, T),
 }
 
-impl<E: Environment> WriteResponder<E> {
-    pub(crate) fn from_ticket(ticket: E::Ticket) -> Self {
-        Responder { ticket, complete: Ticket::complete }
+impl WriteResponder {
+    pub(crate) fn from_ticket(ticket: RequestTicket) -> Self {
+        Responder { ticket, complete: RequestTicket::complete }
     }
 }
 
-impl<T, E> openraft::raft::responder::Responder<TypeConfig<E>, T> for Responder<T, E>
+impl<T> openraft::raft::responder::Responder<TypeConfig, T> for Responder<T>
 where
     T: OptionalSend + 'static,
-    E: Environment,
 {
     fn on_commit(&mut self, _: LogId) {
         self.ticket.committed();
@@ -221,28 +219,30 @@ where
     }
 }
 
-impl<T, E: Environment> std::fmt::Debug for Responder<T, E> {
+impl<T> std::fmt::Debug for Responder<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Responder").finish_non_exhaustive()
     }
 }
 
-/// The handle for answering one request.
-#[expect(private_interfaces, reason = "other crates can't name this type")]
-pub enum RequestTicket {
+/// The handle for answering one request. If it is dropped unused, for example when the library stops, the request goes
+/// back to its client.
+pub(crate) enum RequestTicket {
     /// A request of the real-time cluster.
     Waiting(PendingTicket),
     /// A command on the tokio host. It becomes `None` once the command is answered.
     Hosted(Option<(Port, CommandId)>),
 }
 
-impl Ticket<RealTime> for RequestTicket {
+impl RequestTicket {
+    /// Records that the library has committed the request.
     fn committed(&mut self) {
         if let RequestTicket::Waiting(ticket) = self {
             ticket.committed = Some(Instant::now());
         }
     }
 
+    /// Answers the request with the library's result.
     fn complete(mut self, result: ClientWriteResult<TypeConfig>) {
         match (result, &mut self) {
             (Ok(written), RequestTicket::Waiting(ticket)) => ticket.answer(&written),
@@ -255,19 +255,19 @@ impl Ticket<RealTime> for RequestTicket {
         }
     }
 
-    fn read(mut self) {
+    /// Answers a read. Call this once the application has applied all entries that the read must see.
+    pub(crate) fn read(mut self) {
         match &mut self {
             RequestTicket::Waiting(ticket) => ticket.answer_read(),
             RequestTicket::Hosted(read) => read.take().iter().for_each(|(port, id)| port.answer_read(*id)),
         }
     }
 
-    fn refuse(mut self, leader: Option<ReplicaId>) {
+    /// Redirects the client to another replica.
+    pub(crate) fn refuse(mut self, leader: Option<ReplicaId>) {
         self.refuse_if_open(leader);
     }
-}
 
-impl RequestTicket {
     fn refuse_if_open(&mut self, leader: Option<ReplicaId>) {
         match self {
             RequestTicket::Waiting(ticket) => {

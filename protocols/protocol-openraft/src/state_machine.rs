@@ -1,7 +1,8 @@
 //! The library's state machine, which wraps the application of one replica.
+#![expect(clippy::disallowed_methods, reason = "the host replaces this clock in virtual time")]
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
@@ -9,7 +10,7 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{AsyncRuntime, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use protocol_core::{Application, ReplicaId, Settings, Slot};
 
-use crate::environment::{Environment, RealTime};
+use crate::gate::GatedRuntime;
 use crate::hosted::Port;
 use crate::log_store::{LogStore, SavedSnapshot};
 use crate::types::{AppliedAt, LogId, Proposal, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
@@ -17,20 +18,20 @@ use crate::types::{AppliedAt, LogId, Proposal, Snapshot, SnapshotMeta, StoredMem
 /// A state machine that applies committed entries to an [`Application`]. Only its snapshots are durable, in the
 /// replica's log. After a restart the library delivers the entries that follow the snapshot again.
 #[derive(Debug)]
-pub struct StateMachine<E: Environment = RealTime> {
+pub struct StateMachine {
     application: Application,
     /// The port through which the application is changed on the tokio host.
     port: Option<Port>,
-    log: LogStore<E>,
+    log: LogStore,
     last_applied: Option<LogId>,
     membership: StoredMembership,
     /// The delay at the start of each call of `apply`.
     delay: Duration,
 }
 
-impl<E: Environment> StateMachine<E> {
+impl StateMachine {
     /// Creates a state machine for an empty application, with snapshots kept in `log`.
-    pub fn new(application: Application, log: LogStore<E>) -> Self {
+    pub fn new(application: Application, log: LogStore) -> Self {
         let membership = StoredMembership::default();
         StateMachine { application, port: None, log, last_applied: None, membership, delay: Duration::ZERO }
     }
@@ -54,12 +55,12 @@ impl<E: Environment> StateMachine<E> {
     /// Applies `first` and all following entries that are ready, under one lock.
     fn apply_ready<S>(
         &mut self,
-        first: EntryResponder<TypeConfig<E>>,
+        first: EntryResponder<TypeConfig>,
         entries: &mut S,
-        applied: &mut Vec<ApplyResponder<TypeConfig<E>>>,
+        applied: &mut Vec<ApplyResponder<TypeConfig>>,
     ) -> io::Result<()>
     where
-        S: Stream<Item = io::Result<EntryResponder<TypeConfig<E>>>> + Unpin,
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin,
     {
         let committed = self.log.committed();
         let mut log = self.application.log();
@@ -69,7 +70,7 @@ impl<E: Environment> StateMachine<E> {
                 EntryPayload::Normal(Proposal(command)) => match &self.port {
                     Some(port) => {
                         if let Some(at) = committed.as_ref().and_then(|times| times.time_of(entry.log_id)) {
-                            port.committed_ago(RealTime::moment().saturating_duration_since(at));
+                            port.committed_ago(Instant::now().saturating_duration_since(at));
                         }
                         port.deliver(Slot(entry.log_id.index), command);
                     }
@@ -94,9 +95,9 @@ impl<E: Environment> StateMachine<E> {
     }
 }
 
-impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
+impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = Bytes;
-    type SnapshotBuilder = SnapshotBuilder<E>;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         Ok((self.last_applied, self.membership.clone()))
@@ -104,16 +105,16 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
 
     async fn apply<S>(&mut self, entries: S) -> Result<(), io::Error>
     where
-        S: Stream<Item = Result<EntryResponder<TypeConfig<E>>, io::Error>> + Unpin + OptionalSend,
+        S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
         if !self.delay.is_zero() {
-            E::Runtime::sleep(self.delay).await;
+            GatedRuntime::sleep(self.delay).await;
         }
         let mut entries = entries.fuse();
         let mut applied = Vec::new();
         while let Some(first) = entries.try_next().await? {
             self.apply_ready(first, &mut entries, &mut applied)?;
-            let now = E::moment();
+            let now = Instant::now();
             for responder in applied.drain(..) {
                 responder.send(AppliedAt { time: Some(now) });
             }
@@ -121,7 +122,7 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<E> {
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         // The state is copied here, between two calls of `apply`, so it matches the log id.
         let (_, state) = match &self.port {
             Some(port) => port.snapshot().await,
@@ -150,12 +151,12 @@ impl<E: Environment> RaftStateMachine<TypeConfig<E>> for StateMachine<E> {
 
 /// A captured snapshot that has yet to be saved to the log.
 #[derive(Debug)]
-pub struct SnapshotBuilder<E: Environment = RealTime> {
-    log: LogStore<E>,
+pub struct SnapshotBuilder {
+    log: LogStore,
     snapshot: SavedSnapshot,
 }
 
-impl<E: Environment> RaftSnapshotBuilder<TypeConfig<E>> for SnapshotBuilder<E> {
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = Bytes;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {

@@ -4,7 +4,6 @@
 //! channel network, so the size of log entries is computed directly instead of through serde.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -20,18 +19,17 @@ use protocol_core::{Command, Message, MessageKind, Wire, WireError};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::environment::{Environment, RealTime};
+use crate::gate::GatedRuntime;
 use crate::responder::Responder;
 use crate::state_machine::StateMachine;
 
-/// The library's type parameters: standard Raft (one leader per term) with the benchmark's commands as data. `E` is the
-/// environment in which the library runs.
+/// The library's type parameters: standard Raft (one leader per term) with the benchmark's commands as data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TypeConfig<E = RealTime>(PhantomData<E>);
+pub struct TypeConfig;
 
-impl<E: Environment> RaftTypeConfig for TypeConfig<E> {
+impl RaftTypeConfig for TypeConfig {
     type D = Proposal;
-    type R = AppliedAt<E::Moment>;
+    type R = AppliedAt;
     type NodeId = u64;
     type Node = ();
     type Term = u64;
@@ -41,9 +39,9 @@ impl<E: Environment> RaftTypeConfig for TypeConfig<E> {
     type MembershipEdit = openraft::impls::ChangeMembers<u64, ()>;
     type Payload = EntryPayload<Proposal, Self::Membership>;
     type Entry = openraft::impls::Entry<openraft::alias::CommittedLeaderIdOf<Self>, Self::Payload>;
-    type AsyncRuntime = E::Runtime;
+    type AsyncRuntime = GatedRuntime;
     type Responder<T>
-        = Responder<T, E>
+        = Responder<T>
     where
         T: OptionalSend + 'static;
     type Batch<T>
@@ -54,7 +52,7 @@ impl<E: Environment> RaftTypeConfig for TypeConfig<E> {
 }
 
 /// A replica of the library.
-pub type Raft<E = RealTime> = openraft::Raft<TypeConfig<E>, StateMachine<E>>;
+pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 /// An entry of the log.
 pub type Entry = EntryOf<TypeConfig>;
 /// The position of an entry, with the term of its leader.
@@ -101,11 +99,10 @@ impl<'de> Deserialize<'de> for Proposal {
 
 /// The state machine's response: the time at which it applied the command. It never leaves the process.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(bound = "")]
-pub struct AppliedAt<M = Instant> {
+pub struct AppliedAt {
     /// The time, or `None` after deserialization.
     #[serde(skip)]
-    pub time: Option<M>,
+    pub time: Option<Instant>,
 }
 
 /// A message between replicas.
