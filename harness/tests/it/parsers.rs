@@ -168,18 +168,19 @@ fn noise() -> Parser {
 }
 
 fn policy() -> Parser {
-    Parser::new(promise::policy, &["policy.toml"])
+    Parser::new(promise::policy, &["judge/policy.toml"])
 }
 
 fn scenario() -> Parser {
     Parser::new(
         promise::scenario,
-        &["scenarios/quick.toml", "scenarios/full.toml", "scenarios/calibrated.toml"],
+        &["data/scenarios/quick.toml", "data/scenarios/full.toml", "data/scenarios/calibrated.toml"],
     )
 }
 
 fn topology() -> Parser {
-    let names = ["lan", "metro", "wan3", "wan5", "planet13"].map(|name| format!("topologies/{name}.toml"));
+    let names =
+        ["lan", "metro", "wan3", "wan5", "planet13"].map(|name| format!("data/topologies/{name}.toml"));
     Parser::new(promise::topology, &names.each_ref().map(String::as_str))
 }
 

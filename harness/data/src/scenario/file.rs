@@ -308,7 +308,7 @@ mod tests {
         write("lan", "");
         assert_eq!(read_one(&over("lan")).work.topologies(), ["lan"]);
         // Tests run in the package's folder. A path that is valid relative to the working directory stays unchanged.
-        let from_here = "../topologies/wan5.toml";
+        let from_here = "topologies/wan5.toml";
         assert_eq!(read_one(&over(from_here)).work.topologies(), [from_here]);
         let missing = read(&over("no-map.toml")).unwrap_err().to_string();
         assert!(missing.contains(folder.path().join("no-map.toml").to_str().unwrap()), "{missing}");
