@@ -12,8 +12,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use protocol_core::simulation::on_fresh_thread;
 use protocol_core::{
-    Change, Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Observation, Protocol, Replicas,
-    Settings, Simulation, SimulationSpec, Timing,
+    Cluster, ClusterSpec, LaunchError, LaunchSpec, Observation, Protocol, Replicas, Settings, Simulation,
+    SimulationSpec,
 };
 
 use super::demands;
