@@ -17,7 +17,7 @@ use protocol_core::{
     Tunable, locked,
 };
 use protocol_live::Server;
-use protocol_live::acknowledgement::{Examined, examine_timed};
+use protocol_live::acknowledgement::{Examined, examine};
 use protocol_live::direct::COMMANDS;
 use protocol_program::Program;
 
@@ -183,8 +183,8 @@ impl Protocol for WithSettings<'_> {
 /// Measures how a command is stored when the server acknowledges it, and compares that with its guarantee.
 fn check_server(server: &dyn Protocol, has_manifest: bool) -> Result<u8, Failure> {
     let descriptor = server.descriptor();
-    let (Examined { seen, with_held_disks, doubt }, waited) =
-        examine_timed(server, COMMANDS).map_err(Failure::tool)?;
+    let Examined { seen, with_held_disks, doubt, waited } =
+        examine(server, COMMANDS).map_err(Failure::tool)?;
     let flushes: Vec<_> = seen.flushes.iter().map(|flushes| format!("{flushes:.2}")).collect();
     say!("{}, {COMMANDS} commands, one at a time", descriptor.implementation);
     say!(

@@ -66,6 +66,8 @@ pub struct Examined {
     pub with_held_disks: Option<String>,
     /// The reason why commands may be more durable than observed.
     pub doubt: Option<String>,
+    /// The times for which the experiments waited.
+    pub waited: Waited,
 }
 
 /// The times for which the experiments waited.
@@ -88,12 +90,6 @@ pub fn observe(protocol: &dyn Protocol, commands: u64) -> Result<Seen, String> {
 /// Runs a cluster with its data on disk, and returns its durability with the details of the experiments.
 #[doc(hidden)]
 pub fn examine(protocol: &dyn Protocol, commands: u64) -> Result<Examined, String> {
-    examine_timed(protocol, commands).map(|(examined, _)| examined)
-}
-
-/// Examines a cluster as [`examine`] does, and also returns how long the experiments waited.
-#[doc(hidden)]
-pub fn examine_timed(protocol: &dyn Protocol, commands: u64) -> Result<(Examined, Waited), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let folder = Temporary::folder().map_err(|error| error.to_string())?;
     runtime.map_err(|error| error.to_string())?.block_on(async {
@@ -119,7 +115,7 @@ struct Experiment<'a> {
 }
 
 impl Experiment<'_> {
-    async fn examine(&mut self, commands: u64) -> io::Result<(Examined, Waited)> {
+    async fn examine(&mut self, commands: u64) -> io::Result<Examined> {
         // The first command waits for a leader to be elected.
         self.submit().await?;
         let before = self.cluster.observe();
@@ -175,7 +171,7 @@ impl Experiment<'_> {
         }));
         let doubt = doubt.filter(|_| worth == Worth::MemoryOfMajority);
         let waited = Waited { for_flushes: LATE_FLUSH_TIME, alone: alone_after.unwrap_or(LEADER_ALONE_TIME) };
-        Ok((Examined { seen: Seen { flushes, bytes, alone, worth }, with_held_disks, doubt }, waited))
+        Ok(Examined { seen: Seen { flushes, bytes, alone, worth }, with_held_disks, doubt, waited })
     }
 
     /// Pauses all nodes except the leader, and returns the time until a command is acknowledged, if one is.
