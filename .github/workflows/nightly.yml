@@ -21,6 +21,8 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # ci/upgrade builds an earlier commit
       - name: Let git read the checkout, which belongs to another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: ci/nightly

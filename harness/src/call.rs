@@ -32,7 +32,7 @@ pub(crate) fn newest_runs(store: &Store) -> Vec<String> {
 
 /// Reads the record of the last invocation. An unreadable file is treated as missing.
 fn read_last_record(store: &Store) -> Option<CallRecord> {
-    RECORD_FORMAT.read_or_older(&store.home.join(RECORD_FILE)).ok()
+    RECORD_FORMAT.read(&store.home.join(RECORD_FILE)).ok()
 }
 
 /// The record of what the targets of one invocation have run so far.
@@ -105,11 +105,8 @@ mod tests {
         let later = Call { started_unix_s: 101, ..call };
         assert_eq!(later.earlier_matches(&store), None);
         assert_eq!(later.add(&store, "c").unwrap(), ["c"]);
-        // Older files without a version can be read too.
         let text = std::fs::read_to_string(home.path().join(RECORD_FILE)).unwrap();
         assert!(text.contains("\"schema_version\": 1,"), "{text}");
-        std::fs::write(home.path().join(RECORD_FILE), text.replace("\"schema_version\": 1,", "")).unwrap();
-        assert_eq!(later.read_record(&store).runs, ["c"]);
         std::fs::write(home.path().join(RECORD_FILE), "{").unwrap();
         assert_eq!(later.add(&store, "d").unwrap(), ["d"]);
     }

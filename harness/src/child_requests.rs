@@ -8,7 +8,7 @@ use consensus_bench_explore::{ExploreError, ScheduleSeries, TraceRequest};
 use consensus_bench_gate::gate::instructions::count_work;
 use consensus_bench_gate::gate::run_schedules;
 use consensus_bench_paired::counted_side::WorkloadsError;
-use consensus_bench_paired::forked_runs::{run_forked, run_warmed};
+use consensus_bench_paired::forked_runs::run_warmed;
 use consensus_bench_paired::measure_row_block;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::request::HARNESS_VERSION;
@@ -110,10 +110,6 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
         ChildRequest::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
         ChildRequest::Workloads(asked) => serde_json::to_string(&asked.answer(suite)?)?,
         ChildRequest::Seeds(asked) => serde_json::to_string(&asked.answer(suite)?)?,
-        ChildRequest::Forked { asked, seeds } => {
-            let (protocol, workloads) = asked.resolve(suite)?;
-            serde_json::to_string(&run_forked(&protocol, &workloads, &seeds)?)?
-        }
         ChildRequest::Warmed { runs } => serde_json::to_string(&run_warmed(suite, &runs)?)?,
         ChildRequest::WorkloadProfile { asked, metric, cpu_s } => {
             let (protocol, workloads) = asked.resolve(suite)?;

@@ -6,7 +6,6 @@ mod compare;
 mod completions;
 mod conformance;
 mod exit_code;
-mod former;
 mod help;
 mod list;
 mod live;
@@ -46,7 +45,6 @@ use consensus_bench_gate::command::{calibrate_gate, coverage, gate, prove};
 use consensus_bench_history::command as history;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_model::command::{accuracy, check, model, quorums, validate};
-use consensus_bench_paired::command::MeasureBlock;
 use consensus_bench_process::child;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_USAGE, final_code, with_final_code};
 use consensus_bench_process::output::{check_stdout, note, with_own_command};
@@ -162,9 +160,6 @@ enum Subcommands {
     /// Without a subcommand, measures the CPU, network and disk costs that simulations use.
     #[command(after_help = "Example: cargo consensus-bench calibrate --protocol raft-rs")]
     Calibrate(calibrate::Calibrate),
-    /// The same as `calibrate validate`
-    #[command(hide = true)]
-    Validate(validate::Validate),
     /// Shows where CPU time goes and where requests wait
     #[command(after_help = "Examples: cargo consensus-bench profile high_load raft-rs, \
                             cargo consensus-bench profile diff BEFORE AFTER")]
@@ -212,15 +207,6 @@ enum Subcommands {
     /// Prints a completion script for a shell
     #[command(after_help = "Example: source <(consensus-bench completions bash)")]
     Completions(completions::Completions),
-    /// The same as `compare` with two programs or two protocols
-    #[command(hide = true)]
-    Pair(gate::PairPrograms),
-    /// The same as `calibrate noise`
-    #[command(hide = true)]
-    CalibrateGate(calibrate_gate::CalibrateGate),
-    /// Measures one block of a paired run
-    #[command(hide = true)]
-    Block(MeasureBlock),
 }
 
 /// Runs the command line of a suite of protocols.
@@ -233,9 +219,8 @@ pub fn main(suite: &Suite) -> ExitCode {
     }
     let definition =
         definition(has_server_preset() || suite.all().iter().any(|one| is_server(&*one.protocol)));
-    let (matches, notes) = match_arguments(&definition);
+    let matches = match_arguments(&definition);
     with_final_code(|| {
-        notes.iter().for_each(|line| note!("{line}"));
         parse(matches)
             .and_then(|command| run_command(suite, command, definition))
             .unwrap_or_else(report_failure)
@@ -255,8 +240,8 @@ pub fn main_with_flags<Flags: clap::Args>(
             .map_or_else(|error| report_failure(Failure::usage(error)).into(), |suite| main(&suite));
     }
     let definition = suite_flags::add::<Flags>(definition(has_server_preset()));
-    let (matches, mut notes) = match_arguments(&definition);
-    notes.extend(suite_flags::ineffective::<Flags>(&matches));
+    let matches = match_arguments(&definition);
+    let notes = suite_flags::ineffective::<Flags>(&matches);
     let levels = std::iter::successors(Some(&matches), |level| Some(level.subcommand()?.1));
     let flags =
         levels.map(|level| Flags::from_arg_matches(level).unwrap_or_else(exit_with_message)).collect();
@@ -270,16 +255,14 @@ pub fn main_with_flags<Flags: clap::Args>(
     with_final_code(|| run().unwrap_or_else(report_failure))
 }
 
-/// Parses this process's arguments, or exits. Also returns a note for each former flag that has no effect.
-fn match_arguments(definition: &clap::Command) -> (clap::ArgMatches, Vec<String>) {
-    let line = former::respell(definition, std::env::args_os())
-        .unwrap_or_else(|failure| std::process::exit(report_failure(failure).into()));
-    let matches = definition.clone().try_get_matches_from(line.words).unwrap_or_else(exit_with_message);
+/// Parses this process's arguments, or exits.
+fn match_arguments(definition: &clap::Command) -> clap::ArgMatches {
+    let matches = definition.clone().try_get_matches().unwrap_or_else(exit_with_message);
     if let Some(input) = replaced_input(definition, &matches) {
         let why = format!("--output would replace the input {}: name another file", input.display());
         std::process::exit(report_failure(Failure::usage(printable(&why))).into());
     }
-    (matches, line.notes)
+    matches
 }
 
 /// Returns the file that a subcommand is told both to read and to write.
@@ -358,17 +341,13 @@ fn run_command(suite: &Suite, mut command: Subcommands, definition: clap::Comman
         Subcommands::Conformance(conformance) => conformance.run(suite),
         Subcommands::Calibrate(calibrate) => calibrate.run(suite),
         Subcommands::Tune(tune) => tune.run(suite),
-        Subcommands::Validate(validate) => validate.run(suite),
         Subcommands::Model(model) => model.run(suite),
         Subcommands::New(new) => new.run(),
         Subcommands::Quorums(quorums) => quorums.run(suite),
         Subcommands::Gate(gate) => gate.run(suite),
         Subcommands::Prove(prove) => prove.run(suite),
         Subcommands::Coverage(coverage) => coverage.run(suite),
-        Subcommands::Pair(pair) => pair.run(suite),
-        Subcommands::CalibrateGate(calibrate) => calibrate.run(suite),
         Subcommands::Profile(profile) => profile.run(suite, crate::named_plans::plans_beside),
-        Subcommands::Block(block) => block.run(suite),
     };
     match catch_unwind(AssertUnwindSafe(|| stoppable(None, run))) {
         Ok(Ok(outcome)) => outcome,

@@ -61,9 +61,10 @@ fn refusal(output: &Output) -> (Option<i32>, String) {
 #[test]
 fn costs_are_calibrated_used_and_validated_against_real_time() {
     let place = Workspace::new();
-    for arguments in
-        ["run --profile calibrated --protocol raft-rs", "validate --brief --protocol raft-rs --load open_low"]
-    {
+    for arguments in [
+        "run --preset calibrated --protocol raft-rs",
+        "calibrate validate --brief --protocol raft-rs --load open_low",
+    ] {
         let (code, error) = refusal(&place.run(arguments));
         assert_eq!(code, Some(5), "{arguments}: {error}");
         assert!(error.contains("run `cargo consensus-bench calibrate`"), "{arguments}: {error}");
@@ -86,8 +87,9 @@ fn costs_are_calibrated_used_and_validated_against_real_time() {
 
     check_cost_per_commit(&place, &costs["cells"]);
 
-    let validation =
-        place.json("validate --brief --protocol raft-rs --load open_low,closed_64,wal_low --format json");
+    let validation = place.json(
+        "calibrate validate --brief --protocol raft-rs --load open_low,closed_64,wal_low --format json",
+    );
     let rows = validation["comparisons"].as_array().unwrap();
     let quantities: Vec<_> =
         rows.iter().map(|row| (row["load"].as_str().unwrap(), row["quantity"].as_str().unwrap())).collect();
@@ -190,7 +192,7 @@ fn corrupt_newer_or_foreign_cost_files_are_refused() {
     ] {
         std::fs::write(&path, content).unwrap();
         for arguments in
-            ["run --profile calibrated --protocol raft-rs", "validate --brief --protocol raft-rs"]
+            ["run --preset calibrated --protocol raft-rs", "calibrate validate --brief --protocol raft-rs"]
         {
             let (code, error) = refusal(&place.run(arguments));
             assert_eq!(code, Some(5), "{arguments}: {error}");
@@ -199,8 +201,8 @@ fn corrupt_newer_or_foreign_cost_files_are_refused() {
     }
     for (arguments, expected) in [
         ("calibrate --protocol zab", "no protocol `zab`"),
-        ("validate --load storm", "no load `storm`; the nearest are `"),
-        ("validate --block-s 0", "expected 50ms to 1h"),
+        ("calibrate validate --load storm", "no load `storm`; the nearest are `"),
+        ("calibrate validate --block-duration 0s", "expected 50ms to 1h"),
     ] {
         let (code, error) = refusal(&place.run(arguments));
         assert_eq!(code, Some(2), "{arguments}: {error}");
@@ -262,7 +264,7 @@ fn noise_of_an_earlier_version_is_replaced() {
     });
     let calibrate = |text: String| {
         std::fs::write(&path, text).unwrap();
-        place.run("calibrate-gate --protocol raft-rs --rounds 15 --windows 1 --effects 0.5")
+        place.run("calibrate noise --protocol raft-rs --rounds 15 --windows 1 --slowdown 50")
     };
     let (code, error) = first_note(&calibrate(old.to_string()));
     assert_eq!(code, Some(0), "{error}");

@@ -113,9 +113,9 @@ fn bad_input_gets_one_line_and_its_exit_code() {
             "no scenario `stres`; did you mean `stress`? `cargo consensus-bench list`",
         ),
         ("run --preset slow", 2, "no preset `slow`; available: quick, full"),
-        ("run --profile slow", 2, "no preset `slow`; available: quick, full"),
+        ("run --preset slow", 2, "no preset `slow`; available: quick, full"),
         ("run --baseline old", 5, "no baseline `old`"),
-        ("run --save a/b", 2, "`a/b` is not a valid baseline name"),
+        ("run --save-baseline a/b", 2, "`a/b` is not a valid baseline name"),
         ("run --file missing.toml", 2, "missing.toml: No such file"),
         ("run --file bad.toml", 2, "bad.toml: scenario `brief`: phase 1 (steady): rate_per_s = -5; expected"),
         ("run --replicas 0", 2, "replicas = 0; expected 1 to 1000"),
@@ -126,10 +126,9 @@ fn bad_input_gets_one_line_and_its_exit_code() {
             "with n ≥ 3f + 1 for f Byzantine replicas; nearest valid size: 4",
         ),
         ("run --protocol raft-rs --replicas 900", 2, "raft-rs can't run 900 replicas: it supports 1 to 101"),
-        ("run --delay-ms -1", 2, "invalid value '-1' for '--delay <TIME>'"),
+        ("run --delay=-1", 2, "invalid value '-1' for '--delay <TIME>'"),
         ("run --delay 20", 2, "write a time with its unit"),
         ("run --delay 2m", 2, "expected 0s to 1m"),
-        ("run --delay 1ms --delay-ms 1", 2, "are the same flag: give only `--delay`"),
         ("explore --reads 5 --set read_percent=5", 2, "are the same setting: give only `--reads`"),
         ("run --set batch=3", 2, "has no setting `batch`; did you mean `batch_append_flag`?"),
         ("run --protocol raft-rs --set max_inflight_messages=0", 2, "is outside 1 to 65536"),
@@ -193,11 +192,10 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         ("prove --protocol raft", 2, "`raft` is a family"),
         ("recommend nowhere", 2, "`nowhere` is not a results file"),
         ("explain everything", 2, "no rule `everything`; the nearest are `"),
-        ("run --save exact", 2, "`exact` is not a valid baseline name"),
+        ("run --save-baseline exact", 2, "`exact` is not a valid baseline name"),
         ("explore --replicas 300 --protocol raft-rs", 2, "can't run 300 replicas"),
         (
-            // The flag's former spelling is still accepted.
-            "explore --liars 1 --protocol raft-rs",
+            "explore --byzantine 1 --protocol raft-rs",
             2,
             "`--byzantine 1`: raft-rs tolerates crashes, but no Byzantine replicas",
         ),
@@ -224,7 +222,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
 fn a_run_is_saved_compared_and_listed() {
     let place = place();
     let brief = "run -q --file scenarios.toml --scenario brief --protocol raft-rs,openraft";
-    let first = place.run(&format!("{brief} --verbose --save before"));
+    let first = place.run(&format!("{brief} --verbose --save-baseline before"));
     assert_eq!(first.status.code(), Some(0), "{}", text(&first.stderr));
     let table = text(&first.stdout);
     assert!(
@@ -245,7 +243,7 @@ fn a_run_is_saved_compared_and_listed() {
         said.contains("the same code, which is not timed") && !said.contains("throughput_per_s"),
         "{said}"
     );
-    assert!(place.says("compare before latest --all").contains("throughput_per_s"));
+    assert!(place.says("compare before latest --verbose").contains("throughput_per_s"));
     let comparison = place.json("compare before latest --format json --budget 0s");
     assert_eq!(comparison["rows"].as_array().unwrap().len(), 1);
     let apart = place.run("run -q --file scenarios.toml --scenario brief --protocol pbft --baseline before");
@@ -395,8 +393,8 @@ fn a_run_in_virtual_time_is_compared_with_the_committed_counts() {
 fn scenarios_that_differ_are_not_compared() {
     let place = place();
     let brief = "run -q --file scenarios.toml --scenario brief --protocol raft-rs";
-    place.run(&format!("{brief} --save three"));
-    place.run(&format!("{brief} --replicas 5 --save five"));
+    place.run(&format!("{brief} --save-baseline three"));
+    place.run(&format!("{brief} --replicas 5 --save-baseline five"));
     let output = place.run("compare three five");
     assert_eq!(output.status.code(), Some(5));
     assert!(text(&output.stdout).contains("replicas 3 ≠ 5"), "{}", text(&output.stdout));
@@ -417,7 +415,7 @@ fn every_network_and_storage_runs() {
     };
     // The runs mostly wait, so they can run in parallel.
     std::thread::scope(|scope| {
-        for arguments in ["--network tcp", "--storage wal", "--network tcp --storage wal --delay-ms 5"] {
+        for arguments in ["--network tcp", "--storage wal", "--network tcp --storage wal --delay 5ms"] {
             let check = &check;
             scope.spawn(move || check(arguments));
         }

@@ -7,7 +7,7 @@ const BUSY: &str = "explore --protocol raft-rs --seeds 1 --set heartbeat_ms=1";
 
 #[test]
 fn a_long_horizon_gets_as_many_events_as_it_needs() {
-    let explored = &Place::new().json(&format!("{BUSY} --horizon-ms 80000 --format json"))[0];
+    let explored = &Place::new().json(&format!("{BUSY} --horizon 80s --format json"))[0];
     assert!(explored["events"].as_u64().unwrap() > 2_000_000, "{explored}");
 }
 

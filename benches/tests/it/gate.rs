@@ -32,7 +32,7 @@ fn gate_passes_only_if_counts_match_the_committed_ones() {
         "{reported}"
     );
     assert!(
-        repository.gate("--tier exact --details").1.contains("lan_replicas_3_clients_1_messages_per_commit")
+        repository.gate("--tier exact --verbose").1.contains("lan_replicas_3_clients_1_messages_per_commit")
     );
     assert!(repository.read("target/gate.xml").contains("<failure"));
     assert!(repository.read("target/gate.md").starts_with("<!-- consensus-bench gate -->"));
@@ -483,7 +483,7 @@ fn programs_are_measured_against_each_other() {
         "exact.scenarios = ['small_writes']\n[paired]\nblock_ms = 60\nscreen_pairs = 5\nconfirm_pairs = 10\ntolerance = 1.0\n",
     );
     let program = env!("CARGO_BIN_EXE_consensus-bench");
-    let output = repository.run(&format!("pair {program} {program} --protocol raft-rs --format json"));
+    let output = repository.run(&format!("compare {program} {program} --protocol raft-rs --format json"));
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let findings = report["tiers"][0]["findings"].as_array().unwrap();
@@ -494,10 +494,10 @@ fn programs_are_measured_against_each_other() {
     assert_eq!(cpu["verdict"], "passed", "{cpu}");
     assert_eq!(report["tiers"][0]["control"]["alarms"], serde_json::json!([]));
 
-    let nothing = repository.run(&format!("pair /bin/false {program} --protocol raft-rs"));
+    let nothing = repository.run(&format!("compare /bin/false {program} --protocol raft-rs"));
     assert_eq!(nothing.status.code(), Some(5), "{}", text(&nothing.stderr));
     assert!(text(&nothing.stderr).starts_with("error: base: its program can't measure this kind of block"));
-    assert_eq!(repository.run(&format!("pair /nowhere {program}")).status.code(), Some(1));
+    assert_eq!(repository.run(&format!("compare /nowhere {program}")).status.code(), Some(2));
 }
 
 #[cfg(target_os = "linux")]

@@ -203,7 +203,7 @@ fn exports_are_complete_and_go_to_a_file_whole() {
     std::fs::write(place.path().join("history.csv"), "old").unwrap();
     assert_eq!(place.says("export --format csv --output history.csv"), "");
     let csv = std::fs::read_to_string(place.path().join("history.csv")).unwrap();
-    assert_eq!(csv, place.says("export --to csv"));
+    assert_eq!(csv, place.says("export --format csv"));
     assert!(csv.starts_with("id,recorded,namespace,key,scenario,protocol,run_id,commit,"), "{csv}");
     let metrics: usize =
         (0..2).map(|result| run["results"][result]["metrics"].as_array().unwrap().len()).sum();

@@ -15,7 +15,8 @@ fn programs(place: &Place) -> Vec<PathBuf> {
 fn missing_or_changed_program_is_reported_and_numbers_remain() {
     let place = Place::with("s.toml", SCENARIO);
     for name in ["before", "again"] {
-        let saved = place.run(&format!("run -q --no-history --file s.toml --protocol raft-rs --save {name}"));
+        let saved = place
+            .run(&format!("run -q --no-history --file s.toml --protocol raft-rs --save-baseline {name}"));
         assert_eq!(saved.status.code(), Some(0), "{}", text(&saved.stderr));
     }
     let [program] = &programs(&place)[..] else { panic!("one build is kept once") };
@@ -30,7 +31,7 @@ fn missing_or_changed_program_is_reported_and_numbers_remain() {
         let lines = said.lines().filter(|line| line.contains(reason)).count();
         assert_eq!(lines, 1, "{reason}: {said}");
         assert!(said.contains("lack of a verdict: `before` is incomplete or unusable"), "{said}");
-        assert!(text(&place.run("compare before latest --all").stdout).contains("throughput_per_s"));
+        assert!(text(&place.run("compare before latest --verbose").stdout).contains("throughput_per_s"));
     };
     std::fs::write(program, &whole[..whole.len() - 1]).unwrap();
     compared(5, "its program has changed since it was saved");
@@ -49,7 +50,7 @@ fn a_program_that_could_not_be_kept_fails_the_saving() {
     let place = Place::with("s.toml", SCENARIO);
     std::fs::create_dir(place.home()).unwrap();
     std::fs::write(place.home().join("programs"), "").unwrap();
-    let saved = place.run("run -q --no-history --file s.toml --protocol raft-rs --save before");
+    let saved = place.run("run -q --no-history --file s.toml --protocol raft-rs --save-baseline before");
     let said = text(&saved.stderr);
     assert!(saved.status.code() == Some(1) && said.contains("the program can't be kept"), "{said}");
 }
@@ -61,7 +62,7 @@ fn against_changed(scenarios: &str, change: impl Fn(&mut serde_json::Value)) -> 
     let run = |flag: &str| {
         place.run(&format!("run -q --no-history --scenario {scenarios} --protocol abd {flag} b"))
     };
-    assert_eq!(run("--save").status.code(), Some(0));
+    assert_eq!(run("--save-baseline").status.code(), Some(0));
     for entry in std::fs::read_dir(place.home().join("baselines/b")).unwrap() {
         let path = entry.unwrap().path();
         if path.extension().is_some_and(|extension| extension == "json") {
@@ -97,7 +98,7 @@ fn a_row_that_has_lost_its_counts_is_named_although_the_other_rows_are_equal() {
 fn saved_program_is_removed_with_its_last_baseline() {
     let place = Place::with("s.toml", SCENARIO);
     for name in ["before", "again"] {
-        place.run(&format!("run -q --no-history --file s.toml --protocol raft-rs --save {name}"));
+        place.run(&format!("run -q --no-history --file s.toml --protocol raft-rs --save-baseline {name}"));
     }
     assert_eq!(place.run("baseline rm before").status.code(), Some(0));
     assert_eq!(programs(&place).len(), 1);

@@ -90,7 +90,7 @@ fn long_life_reports_its_time_limit_and_runs_over_tcp() {
 fn a_baseline_finds_a_new_pause_and_says_where_it_is() {
     let place = Place::with("s.toml", SCENARIOS);
     let life = "run -q --file s.toml --scenario life --protocol reference";
-    place.says(&format!("{life} --save before"));
+    place.says(&format!("{life} --save-baseline before"));
     let compared = place.run(&format!("{life} --set pause_ms=300 --baseline before --fail-on-regression"));
     let said = text(&compared.stdout);
     assert_eq!(compared.status.code(), Some(3), "{said}{}", text(&compared.stderr));

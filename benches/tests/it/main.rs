@@ -46,15 +46,17 @@ mod quorum_choice;
 mod quorums;
 mod receipts;
 mod register_slips;
-mod released_homes;
 mod removal;
 mod report;
+#[cfg(target_os = "linux")]
+mod requests;
 mod restarts;
 mod series;
 #[cfg(target_os = "linux")]
 mod sharing;
 mod sizes;
 mod stalls;
+mod stored_homes;
 mod summaries;
 mod sweeps;
 mod timeline_readers;

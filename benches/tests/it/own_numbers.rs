@@ -42,11 +42,11 @@ fn replicas_in_other_processes_are_tuned_there_and_not_profiled() {
 fn groups_never_pass_against_a_baseline() {
     const RUN: &str = "run -q --no-history --scenario groups --size 2 --protocol raft-rs";
     let place = Place::new();
-    place.says(&format!("{RUN} --save before"));
+    place.says(&format!("{RUN} --save-baseline before"));
     let error = place.refuses(&format!("{RUN} --baseline before --fail-on-regression"), 2);
     assert!(error.contains("groups_2: `--fail-on-regression` can't judge it"), "{error}");
 
-    let compared = place.run("compare before latest --all --fail-on-regression");
+    let compared = place.run("compare before latest --verbose --fail-on-regression");
     let said = text(&compared.stdout);
     assert_eq!(compared.status.code(), Some(5), "{said}");
     assert!(said.contains("No verdict") && said.contains("groups_2_heap_bytes_per_group"), "{said}");

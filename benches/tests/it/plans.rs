@@ -110,7 +110,7 @@ fn a_clock_that_jumps_ends_a_wait_early() {
 #[test]
 fn baselines_and_receipts_keep_the_events() {
     let place = Place::with("s.toml", timeline(WHILE_JOINING));
-    rows(&place, "--protocol raft-rs --save first");
+    rows(&place, "--protocol raft-rs --save-baseline first");
     rows(&place, "--protocol raft-rs --baseline first --fail-on-regression");
     let said = place.says("report latest");
     let page =

@@ -30,7 +30,7 @@ fn bad_input_gets_one_line_and_its_exit_code_and_leaves_nothing() {
         ("profile high_load raft-rs --clients 0", 2, "`--clients 0` is outside 1 to 100000"),
         ("profile high_load raft-rs --rate -5", 2, "`--rate -5` is outside 1 to 10000000"),
         ("profile high_load raft-rs --duration soon", 2, "write a time with its unit"),
-        ("profile high_load raft-rs --time 1ms", 2, "expected 100ms to 10m"),
+        ("profile high_load raft-rs --duration 1ms", 2, "expected 100ms to 10m"),
         ("profile high_load raft-rs --set batch=3", 2, "has no setting `batch`"),
         ("profile high_load raft-rs --set batch", 2, "is not NAME=VALUE"),
         ("profile high_load raft-rs --file nowhere.toml", 2, "nowhere.toml: "),
@@ -53,7 +53,7 @@ fn bad_input_gets_one_line_and_its_exit_code_and_leaves_nothing() {
 #[test]
 fn a_build_without_the_heap_profiler_says_how_to_get_one() {
     let place = Place::new();
-    let output = place.run("profile high_load raft-rs --allocations --time 200ms");
+    let output = place.run("profile high_load raft-rs --allocations --duration 200ms");
     let reported = text(&output.stderr);
     if cfg!(feature = "dhat") {
         assert_eq!(output.status.code(), Some(0), "{reported}");
@@ -73,7 +73,7 @@ fn a_build_without_the_heap_profiler_says_how_to_get_one() {
 fn a_profile_is_made_found_and_compared() {
     let place = Place::new();
     let plain: serde_json::Value =
-        serde_json::from_str(&place.says("profile high_load raft-rs --format json --time 1s")).unwrap();
+        serde_json::from_str(&place.says("profile high_load raft-rs --format json --duration 1s")).unwrap();
     let shares: f64 =
         plain["kinds"].as_array().unwrap().iter().map(|kind| kind["share"].as_f64().unwrap()).sum();
     assert!((shares - 1.0).abs() < 1e-9);
@@ -87,8 +87,8 @@ fn a_profile_is_made_found_and_compared() {
     assert!(plain["runtime"]["busy"].as_f64().unwrap() > 0.0);
 
     // Profile an open loop, with a protocol that is known to spend its time on signatures.
-    let reported =
-        place.says("profile high_load pbft-signed --set client_signatures_flag=0 --rate 500 --time 1500ms");
+    let reported = place
+        .says("profile high_load pbft-signed --set client_signatures_flag=0 --rate 500 --duration 1500ms");
     assert!(
         reported.contains("500 requests/s in an open loop") && reported.contains("per CPU second"),
         "{reported}"
@@ -116,7 +116,7 @@ fn advice_on_a_protocol_is_found_after_a_run_of_another_one() {
     place.says("run --scenario cost --protocol abd");
     place.says("recommend --protocol raft-rs");
     assert!(place.refuses("recommend --protocol pbft", 2).contains("no results of protocol `pbft`"));
-    place.says("profile high_load pbft --time 1s");
+    place.says("profile high_load pbft --duration 1s");
     place.says("recommend --protocol pbft");
 }
 

@@ -121,7 +121,7 @@ fn run(arguments: &str) -> Output {
 
 #[test]
 fn quorums_are_ranked_priced_and_verified_on_the_command_line() {
-    let output = run("quorums abd --topology wan5 --read-share 0.9 --verify");
+    let output = run("quorums abd --topology wan5 --reads 90 --verify");
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(0), "{text}");
     for expected in [
@@ -147,7 +147,7 @@ fn invalid_arguments_are_refused_in_one_line() {
         ("quorums raft-rs --topology wan5", 2, "its quorums can't be set"),
         ("quorums zab --topology wan5", 2, "no protocol `zab`"),
         ("quorums abd --topology mars", 2, "no topology `mars`"),
-        ("quorums abd --topology wan5 --read-share 1.5", 2, "a percentage from 0 to 100"),
+        ("quorums abd --topology wan5 --reads 150", 2, "a percentage from 0 to 100"),
         ("quorums abd --topology wan5 --tolerate 3", 2, "tolerate 3 failures; the maximum is 2"),
         ("quorums omnipaxos --topology wan5 --leader 5", 2, "replicas are numbered from 0 to 4"),
         ("quorums abd --topology wan5 --leader 0", 2, "abd has no leader"),

@@ -9,7 +9,7 @@ use protocol_core::patient;
 
 use crate::place::{Place, text};
 
-const SAVE: &str = "run -q --no-history --scenario idle --protocol raft-rs --save";
+const SAVE: &str = "run -q --no-history --scenario idle --protocol raft-rs --save-baseline";
 
 /// Returns a command that has a temporary folder of its own.
 fn command(place: &Place, arguments: &str) -> Command {

@@ -22,7 +22,7 @@ fn nothing_that_is_shared_has_a_hook_or_a_private_path() {
     for (token, baseline) in [("made-up-token", "a"), ("another-made-up-token", "b")] {
         fs::write(&file, SCENARIO.replace("MAP", map.to_str().unwrap()).replace("made-up-token", token))
             .unwrap();
-        let mut run = place.command(&format!("run -q --protocol raft-rs --save {baseline} --file"));
+        let mut run = place.command(&format!("run -q --protocol raft-rs --save-baseline {baseline} --file"));
         assert!(run.arg(&file).env_remove("CARGO_MANIFEST_DIR").output().unwrap().status.success());
     }
     let promoted = place.command("baseline promote a").env_remove("CARGO_MANIFEST_DIR").output().unwrap();

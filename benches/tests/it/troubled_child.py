@@ -96,4 +96,5 @@ elif ROLE == "server":
     server(*sys.argv[2:])
 else:
     reach(ROLE)
-    print('{"protocols": [{"name": "raft-rs"}]}' if ROLE == "list" else "1.2.3")
+    LISTING = '{"protocols": [{"name": "raft-rs", "closed_loop": true, "settings": {}}]}'
+    print(LISTING if ROLE == "list" else "1.2.3")

@@ -35,7 +35,7 @@ fn place() -> Place {
 }
 
 const TUNE: &str = "tune raft-rs --file s.toml --scenario narrow --goal max-throughput \
-                    --set max_inflight_messages=1 --tunable max_inflight_messages --trials 16";
+                    --set max_inflight_messages=1 --tunable max_inflight_messages --blocks 16";
 
 #[test]
 fn what_is_found_is_applied_and_the_next_tuning_starts_from_it() {
@@ -65,7 +65,7 @@ fn what_is_found_is_applied_and_the_next_tuning_starts_from_it() {
 
     // If the current settings are kept, the file stays unchanged.
     let stands = "tune raft-rs --file s.toml --scenario narrow --goal max-throughput \
-                  --tunable batch_append_flag --trials 4 --apply tuned.toml";
+                  --tunable batch_append_flag --blocks 4 --output tuned.toml";
     let text = place.says(stands);
     assert!(
         text.contains("Keeping current settings") && text.contains("nothing to write to tuned.toml"),
@@ -82,7 +82,7 @@ fn what_is_found_is_applied_and_the_next_tuning_starts_from_it() {
 fn scenario_with_several_clusters_requires_choosing_one() {
     let place = place();
     let tune = "tune raft-rs --file s.toml --scenario wide --goal max-throughput \
-                --tunable batch_append_flag --trials 4 --no-history";
+                --tunable batch_append_flag --blocks 4 --no-history";
     let error = place.refuses(tune, 2);
     assert!(error.contains("name one with `--topology`; available: lan, wan3"), "{error}");
     let error = place.refuses(&format!("{tune} --topology wan3"), 2);
@@ -229,11 +229,11 @@ fn a_load_that_exceeds_the_memory_is_refused_with_its_size() {
 
 #[test]
 fn flags_without_an_effect_are_accepted_with_a_note() {
-    let flags = "--no-history --cycles 2 --size 3 --block-ms 50 --clients 8 --rate 9";
+    let flags = "--no-history --block-duration 50ms --clients 8 --rate 9";
     let output = place().run(&format!("{TUNE} {flags}"));
     let notes = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{notes}");
-    for flag in ["cycles", "size", "block-duration", "rate"] {
+    for flag in ["block-duration", "rate"] {
         assert!(notes.contains(&format!("`--{flag}` has no effect, because ")), "{notes}");
     }
 }
@@ -255,19 +255,16 @@ fn invalid_tuning_arguments_are_refused_in_one_line() {
         ("--goal min-p99 --target p99=4", "`p99=4` is not a valid target: write p99<TIME"),
         ("--goal min-p99 --budget soon", "write a time with its unit"),
         ("--goal min-p99 --set heartbeat_ms=5000", "election_min_ms = 2239.05"),
+        ("--adapt --target p99<1s --rate 9 --tunable batch_append_flag", "can't change while a cluster runs"),
+        ("--adapt --target p99<1s", "`--adapt` needs an offered rate"),
         (
-            "--live --target p99<1s --rate-per-s 9 --tunable batch_append_flag",
-            "can't change while a cluster runs",
-        ),
-        ("--live --target p99<1s", "`--adapt` needs an offered rate"),
-        (
-            "--live --target p99<1s --rate-per-s 9 --tunable linger_us --tunable max_inflight_messages",
+            "--adapt --target p99<1s --rate 9 --tunable linger_us --tunable max_inflight_messages",
             "`--adapt` adapts one tunable",
         ),
-        ("--goal min-p99 --rate-per-s 0", "0 requests/s is not a valid rate"),
-        ("--goal min-p99 --rate-per-s nan", "NaN requests/s is not a valid rate"),
+        ("--goal min-p99 --rate 0", "0 requests/s is not a valid rate"),
+        ("--goal min-p99 --rate nan", "NaN requests/s is not a valid rate"),
         ("--goal max-throughput --clients 0", "0 clients send no requests"),
-        ("--goal min-p99 --apply s.toml", "s.toml: "),
+        ("--goal min-p99 --output s.toml", "s.toml: "),
     ] {
         let error = place.refuses(&format!("tune raft-rs --file s.toml --scenario narrow {arguments}"), 2);
         assert!(error.contains(expected), "{arguments}: {error}");

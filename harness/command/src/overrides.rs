@@ -64,7 +64,7 @@ pub struct Overrides {
 }
 
 /// Parses the value of `--speed`.
-pub fn parse_speed(text: &str) -> Result<f64, String> {
+fn parse_speed(text: &str) -> Result<f64, String> {
     let speed = text.trim().parse().ok().filter(|speed| (0.01..=100.0).contains(speed));
     speed.ok_or_else(|| "not a number from 0.01 to 100".into())
 }

@@ -212,8 +212,8 @@ fn outage_blocks(row: &Row) -> Option<Blocks> {
 }
 
 /// Returns the load of a row's blocks, which is normally the row's highest rate. If that rate ramps up or overloaded the
-/// cluster, the row describes a saturated cluster, and a closed loop with its clients does the same work. Earlier
-/// programs have no closed loop for gossip.
+/// cluster, the row describes a saturated cluster, and a closed loop with its clients does the same work. Gossip
+/// keeps an open loop, because it does not guarantee delivery.
 fn block_load(plan: &Plan, is_gossip: bool, kept_up: bool) -> LoadKind {
     let (lowest, highest) = RATE_RANGE_PER_S;
     match plan

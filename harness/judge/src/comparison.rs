@@ -79,7 +79,8 @@ pub fn compare(
         found[*index].timings.findings.append(&mut untimed[*index]);
         candidates.extend(causes::of_counts(*index, pairing, surveyed, &found[*index]));
         if options.judges(Tier::Paired) {
-            found[*index].timings.findings.extend(pairing.judge_flushes(options));
+            let flushes = pairing.judge_flushes(options, &mut found[*index]);
+            found[*index].timings.findings.extend(flushes);
         }
     }
     add_causes(candidates, pairings, &mut found, |pairing, row, regression| {

@@ -33,7 +33,7 @@ pub(crate) fn judge(
     // The failure of a scenario is reported with its row.
     for one in surveyed.iter().filter(|one| matches!(one.workload, Workload::Path(_))) {
         let row = SeededRow::of_workload(Tier::Exact, &pairing.name, sides, one, options.policy);
-        let is_expected = pairing.has_two_protocols()
+        let is_expected = (pairing.has_two_protocols() || one.refusal.is_some())
             && matches!(one.outcomes, [Measured(_), Unsupported] | [Unsupported, Measured(_)]);
         if !is_expected {
             found.counts.findings.extend(without_counts(&row, &one.outcomes, options));

@@ -28,7 +28,7 @@ pub struct Findings {
     pub unsupported: Vec<String>,
     /// The protocols that were not timed, because the change cannot reach them.
     pub unreached: Vec<String>,
-    /// Whether a program is too old to have workloads.
+    /// Whether the base refuses all workloads.
     pub lacks_workloads: bool,
 }
 

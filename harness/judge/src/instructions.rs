@@ -84,13 +84,16 @@ impl<'a> Counter<'a> {
         };
         (self.observer.progress)(&format!("instructions of {}", pairing.name));
         let programs = pairing.sides.each_ref().map(|side| side.program.as_path());
-        let have_seeds = rows.iter().all(|row| row.surveyed.has_seeds() == [true; 2]);
-        let runs = self.runs.take().unwrap_or_else(|| Runs::new(programs, have_seeds, &valgrind));
+        let runs = self.runs.take().unwrap_or_else(|| Runs::new(programs, &valgrind));
         found[index].instructions.status = match self.judge_rows(&mut rows, &runs, found) {
             Ok(late) => status_after_skipping(Tier::Instructions, &late, self.options.policy),
             Err(error) if error.to_string().contains("SIGILL") => {
                 TierStatus::NotRun { reason: UNKNOWN_INSTRUCTIONS.into(), forbidden: false }
             }
+            Err(error) if error.is_unsupported() => TierStatus::NotRun {
+                reason: format!("the instructions of {} are not judged, because {error}", pairing.name),
+                forbidden: self.options.policy.instructions.required,
+            },
             Err(error) => TierStatus::Failed {
                 reason: format!("callgrind can't count {}: {error}", pairing.name),
                 of_baseline: matches!(error, ComparisonError::Base(..)),
@@ -207,9 +210,7 @@ impl<'a> Counter<'a> {
         runs.add(&rows.iter().flat_map(|row| row.runs_under(&seeds)).collect::<Vec<_>>()).ok();
         rows.iter_mut().for_each(|row| row.judge(runs));
         // The verdict on sides that behave differently rests on the fresh seeds, and so does its cause.
-        let unlike = rows.iter_mut().filter(|row| {
-            !row.surveyed.behaves_alike() && row.surveyed.has_seeds() == [true; 2] && row.is_confirmed()
-        });
+        let unlike = rows.iter_mut().filter(|row| !row.surveyed.behaves_alike() && row.is_confirmed());
         self.divide(unlike.map(|row| &mut **row), |row| row.executed(runs, &seeds));
         for row in rows {
             if !row.is_loss() {

@@ -8,13 +8,13 @@ use consensus_bench_data::results::Better;
 use consensus_bench_paired::counted_side::{Counted, CountedSide};
 use consensus_bench_paired::counts::{CountComparison, CountRule, Effort, JudgedCount, Values};
 use consensus_bench_paired::workloads::Surveyed;
-use consensus_bench_paired::{BASE, ComparisonError, HEAD, on_all_cores};
+use consensus_bench_paired::{BASE, ComparisonError, on_all_cores};
 use consensus_bench_run::workloads::WorkloadOutcome;
 
 use crate::policy::{Policy, count_rule};
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, empty_report};
 
-const NO_SEEDS_NOTE: &str = "A side has no seeds, because it is of an earlier release or can't be run again. Workloads that it lacks are left out, and only changes of counts that are far beyond the other side's variation are confirmed.";
+const NO_SEEDS_NOTE: &str = "A side has no seeds, because it can't be run again. Only changes of counts that are far beyond the other side's variation are confirmed.";
 
 /// One row of two sides.
 pub struct SeededRow<'a> {
@@ -41,10 +41,7 @@ pub fn judge_workload_counts(
         let one = &surveyed[index];
         let row = SeededRow::of_workload(Tier::Exact, protocol, sides, one, policy);
         let plain = one.costs()?.map(|costs| &costs.counts);
-        let varied = one.reseeded[BASE]
-            .iter()
-            .filter_map(WorkloadOutcome::costs)
-            .flat_map(|costs| costs.counts.keys());
+        let varied = one.reseeded[BASE].costs().into_iter().flat_map(|costs| costs.counts.keys());
         let rules =
             row.rules(plain[BASE].keys().chain(varied).map(|metric| (metric.as_str(), Better::Lower)));
         Some(if one.is_equal() { row.equal(plain[BASE], &rules) } else { row.simulate(plain, rules) })
@@ -73,7 +70,7 @@ impl<'a> SeededRow<'a> {
         SeededRow {
             tier,
             name: surveyed.workload.row(protocol),
-            sides: [BASE, HEAD].map(|side| surveyed.has_seeds()[side].then_some(sides[side])),
+            sides: sides.map(Some),
             counted: Counted::Workload(&surveyed.workload),
             policy,
         }

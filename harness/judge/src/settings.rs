@@ -119,7 +119,7 @@ fn choose(
     (broken, why_not)
 }
 
-/// Returns whether the adapter or its library has refused the setting. Programs of all releases report the latter as the text of
+/// Returns whether the adapter or its library has refused the setting. Programs report the latter as the text of
 /// its error.
 fn is_refusal(outcome: &WorkloadOutcome) -> bool {
     match outcome {

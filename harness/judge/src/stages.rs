@@ -17,8 +17,6 @@ use crate::pairing::{CompareOptions, Pairing};
 use crate::report::{Finding, FindingVerdict, Tier, TierStatus, VerdictEffect, size_of_change, worsening_of};
 use crate::surveys::Surveys;
 
-const OLDER_NOTE: &str = "the workloads are not compared, because one of the programs has none or other ones";
-
 /// The stages that count.
 pub(crate) struct Stages<'a> {
     pub(crate) options: &'a CompareOptions<'a>,
@@ -145,11 +143,16 @@ impl Stages<'_> {
                 let lacking =
                     surveyed.iter().filter(|one| one.outcomes[HEAD] == WorkloadOutcome::Unsupported);
                 found.unsupported.extend(lacking.map(|one| pairing.row(one.workload.name())));
+                for one in surveyed.iter().filter(|one| one.outcomes[HEAD] != WorkloadOutcome::Unsupported) {
+                    if let Some(refusal) = &one.refusal {
+                        found.add_failure(tier, &pairing.row(one.workload.name()), refusal, options.policy);
+                    }
+                }
                 return surveyed;
             }
             Err(error) if error.is_unsupported() => {
                 found.lacks_workloads = true;
-                found.of_tier(tier).notes.push(OLDER_NOTE.into());
+                found.add_failure(tier, &pairing.row(PATHS_NAME), &error, options.policy);
             }
             // The other tiers report a workload that fails.
             Err(_) if options.only == Some(Tier::Instructions) => found.instructions.notes.push(format!(

@@ -8,7 +8,7 @@ use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{
     BASE, BlockQuantity, ComparisonError, HEAD, Judgement, PairedComparison, PairedResult, SideSetup,
 };
-use consensus_bench_process::child::{QUICK, ask};
+use consensus_bench_process::child::{ChildError, QUICK, ask};
 use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 
 use crate::benchmark::{Benchmark, WITH_LOG};
@@ -107,14 +107,35 @@ impl Pairing {
             .filter(|_| self.host == Host::Library)
     }
 
-    /// Returns the finding on the sequential flushes of `with_log`, or `None` if a side cannot count them.
-    pub(crate) fn judge_flushes(&self, options: &CompareOptions<'_>) -> Option<Finding> {
+    /// Returns the finding on the sequential flushes of `with_log`, or `None` if a side has no count. A side that refuses
+    /// the request is recorded in `found`.
+    pub(crate) fn judge_flushes(
+        &self,
+        options: &CompareOptions<'_>,
+        found: &mut Findings,
+    ) -> Option<Finding> {
         self.benchmarks.iter().find(|one| one.name() == WITH_LOG)?;
-        let (_, blank) = ruled(&self.row(WITH_LOG), FLUSHES, FLUSHES.metric.name(), options)?;
-        let count = |side: usize| {
+        let row = self.row(WITH_LOG);
+        let (_, blank) = ruled(&row, FLUSHES, FLUSHES.metric.name(), options)?;
+        let mut count = |side: usize| {
             let SideSetup { program, protocol, settings } = self.sides[side].clone();
-            ask::<Option<f64>>(&program, &ChildRequest::Flushes { protocol, settings: Some(settings) }, QUICK)
-                .ok()?
+            match ask::<Option<f64>>(
+                &program,
+                &ChildRequest::Flushes { protocol, settings: Some(settings) },
+                QUICK,
+            ) {
+                Err(error @ ChildError::NotUnderstood { .. }) => {
+                    found.add_failure(
+                        Tier::Paired,
+                        &row,
+                        &ComparisonError::between(self.sides.each_ref(), side, error),
+                        options.policy,
+                    );
+                    None
+                }
+                // The timing of the row reports a cluster that fails.
+                answer => answer.ok()?,
+            }
         };
         let base = count(BASE)?;
         let head = count(HEAD)?;

@@ -58,10 +58,6 @@ const fn required(name: &'static str, kind: ArgumentKind, about: &'static str) -
 const PROTOCOLS_HELP: &str = "Names of protocols, as shown by `list`; by default all";
 const RUN_HELP: &str = "A run's id, `latest`, or the name of a baseline";
 
-/// Former names of arguments, which are accepted but not listed: the tool, the former name and the current name.
-const FORMER_NAMES: [(&str, &str, &str); 3] =
-    [("run", "save", "save_baseline"), ("compare", "a", "base"), ("compare", "b", "head")];
-
 pub(crate) const COMMANDS: [Command; 9] = [
     Command {
         name: "list",
@@ -236,7 +232,6 @@ impl Command {
 
     /// Builds the command line, or returns an error that describes the invalid argument.
     pub(crate) fn command_line(&self, given: &JsonObject) -> Result<Vec<String>, String> {
-        let given = self.with_current_names(given)?;
         if let Some(unknown) = given.keys().find(|name| self.arguments.iter().all(|one| one.name != **name)) {
             let known: Vec<&str> = self.arguments.iter().map(|one| one.name).collect();
             return Err(format!("`{}` takes no `{unknown}`; it takes: {}", self.name, known.join(", ")));
@@ -253,28 +248,13 @@ impl Command {
         }
         Ok(line)
     }
-
-    /// Returns the arguments under their current names. Fails if one is given under two names.
-    fn with_current_names(&self, given: &JsonObject) -> Result<JsonObject, String> {
-        let mut given = given.clone();
-        for (_, former, current) in FORMER_NAMES.into_iter().filter(|(tool, ..)| *tool == self.name) {
-            if let Some(value) = given.remove(former).filter(|value| !value.is_null())
-                && given.insert(current.into(), value).is_some_and(|other| !other.is_null())
-            {
-                return Err(format!(
-                    "`{former}` and `{current}` are the same argument: give only `{current}`"
-                ));
-            }
-        }
-        Ok(given)
-    }
 }
 
 impl Argument {
     fn append_to(&self, value: &Value, line: &mut Vec<String>) -> Result<(), String> {
         let wrong = |what: &str| format!("`{}`: {what}", self.name);
         // The program itself refuses to read a manifest for an assistant. Paths are also refused here, because they can
-        // name other files, and because an older program lacks that refusal. The command line splits lists at commas.
+        // name other files. The command line splits lists at commas.
         let is_name = |word: &str| {
             matches!(self.kind, ArgumentKind::TextFlag(_))
                 || word.split(',').map(str::trim).chain([word]).all(|one| Referent::of(one) == Referent::Name)
@@ -344,15 +324,11 @@ mod tests {
     }
 
     #[test]
-    fn former_names_mean_the_same_as_current_ones() {
-        let compared = line("compare", json!({ "a": "main", "b": "latest" }));
+    fn runs_are_saved_and_compared_by_name() {
+        let compared = line("compare", json!({ "base": "main", "head": "latest" }));
         assert_eq!(compared.unwrap(), "compare --budget 2m main latest");
-        for name in ["save", "save_baseline"] {
-            let saved = line("run", json!({ "scenarios": "s", name: "x" }));
-            assert_eq!(saved.unwrap(), "run --quiet --scenario s --save-baseline x");
-        }
-        let both = line("compare", json!({ "a": "x", "base": "y", "head": "z" }));
-        assert_eq!(both.unwrap_err(), "`a` and `base` are the same argument: give only `base`");
+        let saved = line("run", json!({ "scenarios": "s", "save_baseline": "x" }));
+        assert_eq!(saved.unwrap(), "run --quiet --scenario s --save-baseline x");
     }
 
     #[test]
@@ -365,8 +341,8 @@ mod tests {
             for (tool, given) in [
                 ("run", json!({ "scenarios": ["a"], "protocols": ["abd", spelling] })),
                 ("run", json!({ "scenarios": ["a"], "protocols": spelling })),
-                ("compare", json!({ "a": spelling, "b": "latest" })),
-                ("compare", json!({ "a": "latest", "b": spelling })),
+                ("compare", json!({ "base": spelling, "head": "latest" })),
+                ("compare", json!({ "base": "latest", "head": spelling })),
                 ("gate", json!({ "protocols": [spelling] })),
                 ("prove", json!({ "protocol": spelling })),
                 ("recommend", json!({ "protocols": [spelling] })),
@@ -392,7 +368,7 @@ mod tests {
             ("run", json!({ "scenarios": ["a"], "settings": { "x": "y" } }), "is not a number"),
             ("recommend", json!({ "run": "-x" }), "is not a name"),
             ("prove", json!({ "base": "main" }), "needs `protocol`"),
-            ("compare", json!({ "a": 5, "b": "latest" }), "5 is not a name"),
+            ("compare", json!({ "base": 5, "head": "latest" }), "5 is not a name"),
         ] {
             let error = line(tool, given).unwrap_err();
             assert!(error.contains(expected), "{error}");

@@ -1,5 +1,6 @@
 //! A block: one process's measurement of one protocol.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::metric;
@@ -7,15 +8,12 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Better;
 use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, launch_serving, measure_closed, require_safe};
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::{ClosedStage, Limits, RunError};
-use consensus_bench_run::settle::job_of;
-use consensus_bench_run::suite::Registration;
-use protocol_core::Order;
+use consensus_bench_run::run::{ClosedStage, RunError};
 use serde::{Deserialize, Serialize};
 
 /// Version of the line that a block prints.
 pub const BLOCK_VERSION: u32 = 1;
-/// The name of the scenario that [`measure_block`] measures, with all its defaults.
+/// The name of the benchmark of a closed loop in memory and in one process.
 pub const BLOCK_SCENARIO: &str = "commit";
 /// The metrics of a block, each with its name, unit and better direction. CPU time comes first, because a busy machine
 /// affects it least.
@@ -31,19 +29,6 @@ const WARM_UP_DIVISOR: u64 = 5;
 const SINGLE_CLIENT_DIVISOR: u64 = 20;
 /// The timeout of a command. In a closed loop, a command times out only if the cluster hangs.
 pub(super) const TIMEOUT_MS: f64 = 10_000.0;
-
-/// The specification of a block.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BlockSpec {
-    /// The protocol, by its name in the suite.
-    pub protocol: String,
-    /// Clients of the closed loop.
-    pub clients: usize,
-    /// The number of commits to measure.
-    pub commits: u64,
-    /// The iterations of an empty loop that are added to every commit, to inject a slow-down.
-    pub burn: u64,
-}
 
 /// The results of a block.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -74,19 +59,13 @@ impl Block {
     }
 }
 
-/// Measures a block of a protocol in a closed loop, in memory and in one process, and checks its safety.
-pub fn measure_block(
-    registration: &Registration,
-    spec: &BlockSpec,
-    folder: &Path,
-) -> Result<Block, RunError> {
-    let job = job_of(registration, &Plan::named(BLOCK_SCENARIO), Limits::default());
-    if job.protocol.descriptor().order == Order::Set {
-        return Err(RunError::Failed(
-            "gossip does not guarantee delivery, so a closed loop might never finish".into(),
-        ));
-    }
-    measure_closed_block(&job, spec.clients, spec.commits, spec.burn, folder)
+/// The blocks of one round, by the name of their side.
+pub type NamedBlocks = BTreeMap<String, Block>;
+
+/// Returns a metric's values for two sides, from the rounds in which both have it.
+pub fn pairs_of(rounds: &[NamedBlocks], metric: &str, base: &str, other: &str) -> Vec<(f64, f64)> {
+    let value = |round: &NamedBlocks, side: &str| round.get(side)?.metric(metric);
+    rounds.iter().filter_map(|round| value(round, base).zip(value(round, other))).collect()
 }
 
 /// Launches the pair's cluster, and warms it up for a block of this many commits.

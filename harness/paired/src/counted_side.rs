@@ -91,18 +91,12 @@ impl CountedSide<'_> {
             {
                 Ok(vec![WorkloadOutcome::Failed(reason)])
             }
-            (Err(ChildError::NotUnderstood { program, .. }), _) if matches!(counted, Counted::Row(_)) => {
-                let reason = "it is of an earlier release; run the scenario with it and `--save-baseline`, and \
-                    compare that baseline";
-                Err(ChildError::NotUnderstood { program, reason: reason.into() })
-            }
             (Err(error), _) => Err(error),
         }
     }
 }
 
-/// Returns the request for one outcome, from a first run and `timed_runs` more. Earlier programs understand it if the
-/// seed is the plain one.
+/// Returns the request for one outcome, from a first run and `timed_runs` more.
 fn single_run(side: &SideSetup, workload: &Workload, seed: u64, timed_runs: u64) -> ChildRequest {
     match seeds_request(side, Counted::Workload(workload), vec![seed], timed_runs) {
         ChildRequest::Seeds(request) if seed == PLAIN_SEED => {

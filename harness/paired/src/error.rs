@@ -2,11 +2,13 @@
 
 use std::path::PathBuf;
 
+use consensus_bench_command::exit_codes;
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_process::child::ChildError;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use thiserror::Error;
 
-use crate::comparison::HEAD;
+use crate::comparison::{HEAD, SideSetup};
 
 /// The reason why a comparison lacks some or all of its verdicts.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -37,7 +39,8 @@ pub enum ComparisonError {
 /// The way in which the program of a side failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SideFailure {
-    /// The program does not know the request, usually because it is older.
+    /// The program refuses the request, so that row is not judged. A head that refuses what the base's protocol can do has
+    /// failed instead.
     Unsupported,
     /// The program or its cluster failed.
     Failed,
@@ -52,17 +55,27 @@ impl ComparisonError {
     pub fn of_side(side: usize, error: ChildError) -> ComparisonError {
         let (how, reason) = match error {
             ChildError::Interrupted => return ComparisonError::Interrupted,
-            ChildError::NotUnderstood { .. } => (SideFailure::Unsupported, error.reason()),
+            ChildError::NotUnderstood { .. } if side != HEAD => (SideFailure::Unsupported, error.reason()),
             ChildError::Unsafe { .. } => (SideFailure::Unsafe, error.reason()),
             ChildError::TimedOut { .. } => (SideFailure::TimedOut, error.reason()),
-            ChildError::Failed { .. } | ChildError::NotStarted { .. } => {
+            ChildError::Failed { .. } | ChildError::NotStarted { .. } | ChildError::NotUnderstood { .. } => {
                 (SideFailure::Failed, error.reason())
             }
         };
         if side == HEAD { ComparisonError::Head(how, reason) } else { ComparisonError::Base(how, reason) }
     }
 
-    /// Returns whether a side's program does not know the request.
+    /// Converts an error like [`of_side`](Self::of_side), except that a head with another protocol may refuse too.
+    pub fn between([base, head]: [&SideSetup; 2], side: usize, error: ChildError) -> ComparisonError {
+        match error {
+            ChildError::NotUnderstood { .. } if side == HEAD && base.protocol != head.protocol => {
+                ComparisonError::Head(SideFailure::Unsupported, error.reason())
+            }
+            error => ComparisonError::of_side(side, error),
+        }
+    }
+
+    /// Returns whether a side has refused the request without failing.
     pub fn is_unsupported(&self) -> bool {
         use ComparisonError::{Base, Head};
         matches!(self, Base(SideFailure::Unsupported, _) | Head(SideFailure::Unsupported, _))
@@ -74,7 +87,7 @@ impl ComparisonError {
         matches!(self, Base(SideFailure::TimedOut, _) | Head(SideFailure::TimedOut, _))
     }
 
-    /// Returns the exit code that applies regardless of the verdicts. A program that is too old for one measurement
+    /// Returns the exit code that applies regardless of the verdicts. A base that refuses one measurement
     /// fails nothing.
     pub fn exit_code(&self) -> u8 {
         match self {
@@ -126,4 +139,11 @@ pub enum PairError {
     NoBlock { arm: String, reason: String },
     #[error("interrupted")]
     Interrupted,
+}
+
+exit_codes! {
+    PairError {
+        PairError::Interrupted => EXIT_INTERRUPTED,
+        _ => EXIT_TOOL,
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 
 use consensus_bench_process::child::in_forked_process;
 use consensus_bench_run::resources::keep_free_pages;
-use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::{CodePath, FAILOVER, PLAIN_SEED, SMALL_WRITES, Workload};
 
 use crate::counted_side::{WorkloadsError, end_of_a_workload};
@@ -14,20 +14,8 @@ use crate::request::WorkloadsRequest;
 /// The most threads that a workload has at once.
 const MAX_THREADS: usize = 3;
 
-/// Runs each workload under each seed in a copy of this process, and returns the ids of the copies.
-pub fn run_forked(
-    protocol: &Registration,
-    workloads: &[Workload],
-    seeds: &[u64],
-) -> std::io::Result<Vec<u32>> {
-    keep_free_pages();
-    let runs = workloads.iter().flat_map(|workload| seeds.iter().map(move |&seed| (workload, seed)));
-    runs.map(|(workload, seed)| in_forked_process(|| drop(workload.run_unchecked(protocol, seed, || ()))))
-        .collect()
-}
-
-/// Runs the one workload of each request like [`run_forked`], after a warm-up in this process. The copies inherit the code that
-/// valgrind has translated meanwhile, which would be half of their time. The warm-up ends with
+/// Runs the one workload of each request in a copy of this process, and returns the ids of the copies. They inherit the code
+/// that valgrind has translated during a warm-up, which would be half of their time. The warm-up ends with
 /// [`END_OF_WORKLOAD`](crate::counted_side::END_OF_WORKLOAD), and is the same for any runs.
 pub fn run_warmed(suite: &Suite, runs: &[(WorkloadsRequest, u64)]) -> Result<Vec<u32>, WorkloadsError> {
     let Some((first, _)) = runs.first() else { return Ok(Vec::new()) };

@@ -9,7 +9,6 @@
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 mod block;
-pub mod command;
 mod comparison;
 pub mod counted_side;
 pub mod counts;
@@ -23,7 +22,6 @@ mod judge;
 mod lives;
 mod pauses;
 mod quantity;
-mod released;
 pub mod request;
 mod row_block;
 mod runner;
@@ -31,7 +29,7 @@ pub mod turns;
 mod verdicts;
 pub mod workloads;
 
-pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
+pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, NamedBlocks, PAIRED_METRICS, pairs_of};
 pub use comparison::{BASE, ComparisonLoad, HEAD, PairedComparison, SamplingPlan, SamplingPolicy, SideSetup};
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
@@ -43,10 +41,6 @@ pub use judge::{
     suspicious,
 };
 pub use quantity::BlockQuantity;
-pub use released::{
-    BlockProgram, BlockPrograms, Blocks, NamedBlocks, calibrate_commits, cost_of, cpu_per_commit_ns,
-    is_quiet, pairs_of, run_round,
-};
 pub use row_block::{Readings, WARM_UP_SHARE, measure_row_block, open_loop};
 pub use runner::{ROW_BLOCK_TIMEOUT, record_rounds, run_comparisons};
 pub use verdicts::{BenchmarkPairs, judge_all};

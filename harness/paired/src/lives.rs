@@ -105,7 +105,7 @@ fn run_both_lives(
         }
     };
     let lives = run_concurrently(core, &[BASE, HEAD], |side| {
-        live(side).map_err(|error| ComparisonError::of_side(side, error))
+        live(side).map_err(|error| ComparisonError::between([&spec.base, &spec.head], side, error))
     });
     ComparisonError::first_of(lives.iter().filter_map(|life| life.as_ref().err().cloned()))
         .map_or(Ok(()), Err)?;

@@ -1,4 +1,7 @@
 //! The requests for child processes that measure a part of a run. Parent and child share these types.
+//!
+//! The child may be the program of a baseline or of another commit, so these requests and their answers are a stored
+//! format: they gain optional fields and new requests, and never change. A request is sent once, in one form.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,44 +21,39 @@ use serde_json::Value;
 pub enum ChildRequest {
     /// Lists the names of the program's protocols.
     Protocols,
-    /// Returns the program's [`HARNESS_VERSION`]. Earlier versions refuse this.
+    /// Returns the program's [`HARNESS_VERSION`].
     Harness,
     /// Measures one block of a row, and returns a [`Block`](crate::Block).
     Block(Box<RowBlock>),
-    /// Profiles the CPU time of a block by function. Earlier versions refuse this.
+    /// Profiles the CPU time of a block by function.
     #[allow(missing_docs)]
     Profile { block: Box<RowBlock>, seconds: f64 },
-    /// Runs one long life in virtual time, and returns [`LifeResponse`](crate::fresh_life::LifeResponse). Earlier
-    /// versions refuse this.
+    /// Runs one long life in virtual time, and returns [`LifeResponse`](crate::fresh_life::LifeResponse).
     Life(Box<LifeRequest>),
-    /// Counts a protocol's sequential flushes, and returns an optional number. Earlier versions refuse this.
+    /// Counts a protocol's sequential flushes, and returns an optional number.
     #[allow(missing_docs)]
     Flushes { protocol: String, settings: Option<BTreeMap<String, f64>> },
     /// Runs commits in virtual time under a counting tool, and returns
     /// [`CountedCommits`](consensus_bench_run::run::CountedCommits).
     Count(CountRequest),
     /// Runs workloads, and returns a [`WorkloadOutcome`](consensus_bench_run::workloads::WorkloadOutcome) for each.
-    /// Earlier versions refuse this.
     Workloads(Box<WorkloadsRequest>),
-    /// Runs workloads under several seeds, and returns an outcome for each run. Earlier versions refuse this.
+    /// Runs workloads under several seeds, and returns an outcome for each run.
     Seeds(Box<SeedsRequest>),
-    /// Runs each workload under each seed in a copy of the process, for callgrind, and returns the ids of the copies.
-    /// Earlier versions refuse this.
-    #[allow(missing_docs)]
-    Forked { asked: Box<WorkloadsRequest>, seeds: Vec<u64> },
-    /// Runs workloads like `Forked` after a warm-up, each with its own settings and seed. Earlier versions refuse this.
+    /// Runs each workload with its own settings and seed in a copy of the process, for callgrind, and returns the ids of
+    /// the copies.
     #[allow(missing_docs)]
     Warmed { runs: Vec<(WorkloadsRequest, u64)> },
-    /// Profiles a metric of a workload by function. Earlier versions refuse this.
+    /// Profiles a metric of a workload by function.
     #[allow(missing_docs)]
     WorkloadProfile { asked: Box<WorkloadsRequest>, metric: String, cpu_s: Option<f64> },
-    /// Divides the CPU time of workloads among its owners. Earlier versions refuse this.
+    /// Divides the CPU time of workloads among its owners.
     Owners(Box<WorkloadsRequest>),
     /// Runs plain fault schedules, and returns their findings.
     Schedules(Schedules),
-    /// Runs varied schedules. Earlier versions refuse this.
+    /// Runs varied schedules.
     VariedSchedules(Schedules),
-    /// Runs wide schedules. Earlier versions refuse this.
+    /// Runs wide schedules.
     WideSchedules(Schedules),
     /// Runs one schedule, and writes its trace to a file. A program sends this only to itself, and the tool
     /// `explore` defines its content.
@@ -73,15 +71,15 @@ pub enum ChildRequest {
     Generator(Box<GeneratorPart>),
 }
 
-/// A request for a row's block. The child may be an earlier version.
+/// A request for a row's block.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RowBlock {
     /// The protocol, by its name in the suite.
     pub protocol: String,
     /// The values of tunables, which replace those of the protocol's registration.
     pub settings: BTreeMap<String, f64>,
-    /// The cluster. Only values that differ from the defaults are sent, so that older programs still work after
-    /// scenarios get a new key.
+    /// The cluster. Only values that differ from the defaults are sent, because a stored program refuses
+    /// a key that scenarios have gained since.
     #[serde(serialize_with = "without_defaults")]
     pub cluster: Plan,
     /// The load.
@@ -91,7 +89,7 @@ pub struct RowBlock {
     pub burn: u64,
 }
 
-/// The load of a block and its length, as sent to programs. Earlier versions know only `Closed` and `Open`.
+/// The load of a block and its length, as sent to programs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs)]
@@ -149,7 +147,7 @@ pub struct WorkloadsRequest {
     pub(crate) workloads: Vec<SentWorkload>,
     /// The number of timed runs that follow each workload's first.
     pub(crate) timed_runs: u64,
-    /// Whether a survey has checked the safety of these runs. Earlier programs ignore this.
+    /// Whether a survey has checked the safety of these runs.
     #[serde(default)]
     pub(crate) is_surveyed: bool,
 }
@@ -185,7 +183,7 @@ pub struct CountRequest {
 pub struct Schedules {
     /// The protocol, by its name in the suite.
     pub protocol: String,
-    /// The number of Byzantine replicas. Older programs know only the key `liars`.
+    /// The number of Byzantine replicas.
     #[serde(rename = "liars")]
     pub byzantine: usize,
     /// The seed of the first schedule. Later schedules count up from it.

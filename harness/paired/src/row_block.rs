@@ -25,7 +25,7 @@ use crate::request::{BlockLoad, RowBlock};
 /// The length of the warm-up that precedes a block, as a share of the block's length.
 pub const WARM_UP_SHARE: f64 = 0.25;
 
-/// The results of a row's block. Earlier versions report only `block`.
+/// The results of a row's block.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Readings {
     #[serde(flatten)]

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::Plan;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::machine::allowed_cores;
@@ -15,14 +14,13 @@ use consensus_bench_run::workloads::PLAIN_SEED;
 use consensus_bench_stats::{median, order};
 use protocol_core::locked;
 
-use crate::block::{BLOCK_SCENARIO, Block, BlockSpec, TIMEOUT_MS};
+use crate::block::{Block, TIMEOUT_MS};
 use crate::comparison::{BASE, ComparisonLoad, HEAD, PairedComparison, SIDES, SamplingPlan, SideSetup};
 use crate::decision::{MeasuredRounds, PairedResult, RoundReadings, decide};
 use crate::duet::{on_all_cores, run_concurrently};
-use crate::error::ComparisonError;
+use crate::error::{ComparisonError, SideFailure};
 use crate::fresh_files::FreshFiles;
 use crate::judge::DecidingStage;
-use crate::released::ask_by_subcommand;
 use crate::request::{BlockLoad, ChildRequest, RowBlock};
 use crate::row_block::Readings;
 use crate::{burn_ns, lives, workloads};
@@ -209,17 +207,7 @@ impl<'a> CalibratedBlocks<'a> {
             }
             ComparisonLoad::Life(_) => unreachable!("a long life is not measured in blocks"),
         };
-        // Earlier versions can't share a core, so their sides take turns instead.
-        let supports_duets = |side| {
-            let empty = with(BlockLoad::Saturated { clients: 1, commits: 0 });
-            match empty.request(side, &empty.setup(side).program) {
-                Err(error @ ChildError::TimedOut { .. }) => Err(ComparisonError::of_side(side, error)),
-                answer => Ok(!matches!(answer, Err(ChildError::NotUnderstood { .. }))),
-            }
-        };
-        let is_duet = matches!(spec.load, ComparisonLoad::Saturated(_))
-            && supports_duets(BASE)?
-            && supports_duets(HEAD)?;
+        let is_duet = matches!(spec.load, ComparisonLoad::Saturated(_));
         let seconds = plan.block_s(spec);
         let of = |commits| match kind {
             LoadKind::Closed { clients } if is_duet => with(BlockLoad::Saturated { clients, commits }),
@@ -288,23 +276,28 @@ impl<'a> CalibratedBlocks<'a> {
         let is_duet = self.is_duet();
         let core = core.filter(|_| self.is_duet());
         let mut blocks = Vec::new();
+        let mut error = None;
         for at_once in sides.chunks(if is_duet { sides.len() } else { 1 }) {
             let measure = |side| {
-                self.request(side, &programs[&side]).map_err(|error| ComparisonError::of_side(side, error))
+                self.request(side, &programs[&side]).map_err(|error| {
+                    ComparisonError::between([&self.spec.base, &self.spec.head], side, error)
+                })
             };
             let answers = run_concurrently(core, at_once, measure);
             // A block that Ctrl-C cut short is not a measurement, and its failure does not count.
             if interrupt::requested() {
                 return Err(ComparisonError::Interrupted);
             }
-            if let Some(error) = ComparisonError::first_of(answers.iter().filter_map(|one| one.clone().err()))
-            {
-                return Err(error);
+            let errors = answers.iter().filter_map(|one| one.clone().err());
+            error = ComparisonError::first_of(error.into_iter().chain(errors));
+            // After the head has failed, the base shows whose failure it is.
+            if !matches!(error, None | Some(ComparisonError::Head(SideFailure::Failed, _))) {
+                break;
             }
             blocks.extend(at_once.iter().zip(answers.into_iter().flatten()));
         }
         blocks.sort_by_key(|(side, _)| **side);
-        Ok(blocks.into_iter().map(|(_, block)| block).collect())
+        error.map_or_else(|| Ok(blocks.into_iter().map(|(_, block)| block).collect()), Err)
     }
 
     /// Returns the setup of a side. All sides after the head are the base again.
@@ -320,15 +313,7 @@ impl<'a> CalibratedBlocks<'a> {
             return workloads::request_block(program, setup, &workload, runs, self.seed);
         }
         let block = RowBlock { burn, ..spec.block_request(setup, self.load) };
-        match (ask(program, &ChildRequest::Block(Box::new(block)), ROW_BLOCK_TIMEOUT), self.load) {
-            (Err(ChildError::NotUnderstood { .. }), BlockLoad::Closed { clients, commits })
-                if spec.cluster == Plan::named(BLOCK_SCENARIO) =>
-            {
-                let block = BlockSpec { protocol: setup.protocol.clone(), clients, commits, burn };
-                ask_by_subcommand(program, &block).map(Readings::from)
-            }
-            (answer, _) => answer,
-        }
+        ask(program, &ChildRequest::Block(Box::new(block)), ROW_BLOCK_TIMEOUT)
     }
 }
 
@@ -337,9 +322,12 @@ impl<'a> CalibratedBlocks<'a> {
 mod tests {
     use std::os::unix::fs::PermissionsExt;
 
+    use consensus_bench_data::plan::Plan;
+    use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL};
+
     use super::*;
     use crate::decision::tests::plan;
-    use crate::{BlockQuantity, FindingVerdict, SideFailure};
+    use crate::{BLOCK_SCENARIO, BlockQuantity, FindingVerdict};
 
     /// Returns a comparison of two scripts, in which `ANSWER 1000` prints a block with that CPU time.
     fn scripted(folder: &Path, name: &str, scripts: [&str; 2]) -> PairedComparison {
@@ -366,17 +354,64 @@ mod tests {
     }
 
     #[test]
-    fn each_comparison_gets_its_own_verdict_or_failure_also_with_the_earliest_programs() {
+    fn each_comparison_gets_its_own_verdict_or_failure() {
         let folder = tempfile::tempdir().unwrap();
         let comparisons = [
             scripted(folder.path(), "fails", ["ANSWER 1000", "exit 6"]),
             scripted(folder.path(), "same", ["ANSWER 1000"; 2]),
-            scripted(folder.path(), "slower", [r#"[ "$1" = block ] || exit 2; ANSWER 1000"#, "ANSWER 1100"]),
+            scripted(folder.path(), "slower", ["ANSWER 1000", "ANSWER 1100"]),
         ];
         let results = run_comparisons(&comparisons, &plan(), |_| ());
         assert!(matches!(results[0].failure, Some(ComparisonError::Head(SideFailure::Unsafe, _))));
         let verdict = |index: usize| results[index].metrics[BlockQuantity::CPU.metric].verdict;
         assert_eq!([1, 2].map(verdict), [FindingVerdict::Passed, FindingVerdict::Regressed]);
+    }
+
+    #[test]
+    fn a_refusal_of_the_base_leaves_no_verdict_and_one_of_the_head_is_a_failure() {
+        const REFUSES: &str = "echo 'unknown load' >&2; exit 2";
+        let reason = || "its program can't measure this: unknown load".to_string();
+        let of_base = (ComparisonError::Base(SideFailure::Unsupported, reason()), EXIT_OK);
+        let of_head = (ComparisonError::Head(SideFailure::Failed, reason()), EXIT_TOOL);
+        let loads = [
+            ComparisonLoad::Saturated(1),
+            ComparisonLoad::Timed(LoadKind::Closed { clients: 1 }),
+            ComparisonLoad::Timed(LoadKind::Open { rate_per_s: 1.0 }),
+        ];
+        for (scripts, (error, code)) in [
+            ([REFUSES, "ANSWER 1000"], &of_base),
+            ([REFUSES; 2], &of_base),
+            (["ANSWER 1000", REFUSES], &of_head),
+        ] {
+            // The seed decides which side is asked first.
+            for (load, seed) in loads.into_iter().flat_map(|load| (0..4).map(move |seed| (load, seed))) {
+                let folder = tempfile::tempdir().unwrap();
+                let asked = folder.path().join("asked");
+                let counted = scripts.map(|script| {
+                    script.replace("exit", &format!("echo \"$0\" >>{}; exit", asked.display()))
+                });
+                let comparison = PairedComparison {
+                    load,
+                    ..scripted(folder.path(), "a", counted.each_ref().map(String::as_str))
+                };
+                let result =
+                    run_comparisons(&[comparison], &SamplingPlan { seed, ..plan() }, |_| ()).remove(0);
+                assert_eq!(result.failure.as_ref(), Some(error), "{scripts:?} {load:?}");
+                assert!(result.metrics.is_empty() && error.exit_code() == *code);
+                let asked = std::fs::read_to_string(asked).unwrap();
+                let programs: std::collections::BTreeSet<_> = asked.lines().collect();
+                assert_eq!(programs.len(), asked.lines().count(), "a program was asked again: {asked}");
+            }
+        }
+    }
+
+    #[test]
+    fn another_protocol_may_refuse_what_the_base_runs() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut comparison = scripted(folder.path(), "a", ["ANSWER 1000", "exit 2"]);
+        comparison.head.protocol = "b".into();
+        let failure = run_comparisons(&[comparison], &plan(), |_| ()).remove(0).failure;
+        assert!(matches!(failure, Some(ComparisonError::Head(SideFailure::Unsupported, _))), "{failure:?}");
     }
 
     #[test]

@@ -35,12 +35,14 @@ pub struct Surveyed {
     pub workload: Workload,
     /// The outcomes of base and head under the plain seed.
     pub outcomes: [WorkloadOutcome; 2],
-    /// Their outcomes under a second seed, or `None` for an earlier program, which has no other seeds.
-    pub reseeded: [Option<WorkloadOutcome>; 2],
+    /// Their outcomes under a second seed.
+    pub reseeded: [WorkloadOutcome; 2],
+    /// The error of a base that refuses the workload. Its outcomes are then `Unsupported`.
+    pub refusal: Option<ComparisonError>,
 }
 
-/// Runs each workload on both sides. A workload that an earlier program does not know is left out, and it is an error
-/// if that leaves none. A program that gives no answer ends the survey.
+/// Runs each workload on both sides. It is an error if the base refuses all of them. A program that gives no answer ends
+/// the survey.
 pub fn survey(sides: [CountedSide<'_>; 2], workloads: &[Workload]) -> Result<Vec<Surveyed>, ComparisonError> {
     let first_failed = AtomicUsize::new(usize::MAX);
     let answers = on_all_cores(2 * workloads.len(), |index, _| {
@@ -51,40 +53,33 @@ pub fn survey(sides: [CountedSide<'_>; 2], workloads: &[Workload]) -> Result<Vec
             return None;
         }
         let counted = Counted::Workload(&workloads[place]);
-        let answer = match sides[side].count(counted, &SURVEY_SEEDS) {
-            Err(ChildError::NotUnderstood { .. }) => sides[side].count(counted, &[PLAIN_SEED]),
-            answer => answer,
-        };
+        let answer = sides[side].count(counted, &SURVEY_SEEDS);
         let answer = answer.map_err(|error| ComparisonError::of_side(side, error));
         if answer.as_ref().is_err_and(|error| !error.is_unsupported()) {
             first_failed.fetch_min(place, Relaxed);
         }
         Some(answer)
     });
-    let mut surveyed = Vec::new();
-    for (workload, both) in workloads.iter().zip(answers.chunks(2)) {
-        if let [Some(Ok(base)), Some(Ok(head))] = both {
-            surveyed.push(Surveyed {
-                workload: workload.clone(),
-                outcomes: [base, head].map(|side| side[0].clone()),
-                reseeded: [base, head].map(|side| side.get(1).cloned()),
-            });
-        }
+    let knows_any = answers.chunks(2).any(|both| matches!(both[BASE], Some(Ok(_))));
+    let errors = answers.iter().flatten().filter_map(|answer| answer.as_ref().err());
+    let errors = errors.filter(|error| !(knows_any && error.is_unsupported())).cloned();
+    if let Some(error) = ComparisonError::first_of(errors) {
+        return Err(error);
     }
-    let errors = answers.into_iter().flatten().filter_map(Result::err);
-    match ComparisonError::first_of(errors.filter(|error| surveyed.is_empty() || !error.is_unsupported())) {
-        Some(error) => Err(error),
-        None => Ok(surveyed),
-    }
+    let surveyed = workloads.iter().zip(answers.chunks(2)).filter_map(|(workload, both)| {
+        let [Some(base), Some(head)] = both else { return None };
+        let under = |seed: usize| {
+            [base, head]
+                .map(|side| side.as_ref().map_or(WorkloadOutcome::Unsupported, |all| all[seed].clone()))
+        };
+        let refusal = base.as_ref().err().cloned();
+        Some(Surveyed { workload: workload.clone(), outcomes: under(0), reseeded: under(1), refusal })
+    });
+    Ok(surveyed.collect())
 }
 
 impl Surveyed {
-    /// Returns whether the programs of base and head have seeds.
-    pub fn has_seeds(&self) -> [bool; 2] {
-        self.reseeded.each_ref().map(Option::is_some)
-    }
-
-    /// Returns whether the head has all counts of the base. An earlier release may have fewer.
+    /// Returns whether the head has all counts of the base. It may have more.
     pub fn is_equal(&self) -> bool {
         self.holds_under_each_seed(|base, head| {
             base.counts.iter().all(|(name, count)| head.counts.get(name) == Some(count))
@@ -104,11 +99,9 @@ impl Surveyed {
     }
 
     fn holds_under_each_seed(&self, holds: impl Fn(&Costs, &Costs) -> bool) -> bool {
-        let of_pair = |(base, head): (&WorkloadOutcome, &WorkloadOutcome)| {
-            base.costs().zip(head.costs()).is_some_and(|(base, head)| holds(base, head))
-        };
-        of_pair((&self.outcomes[BASE], &self.outcomes[HEAD]))
-            && self.reseeded[BASE].as_ref().zip(self.reseeded[HEAD].as_ref()).is_none_or(of_pair)
+        [&self.outcomes, &self.reseeded]
+            .into_iter()
+            .all(|[base, head]| base.costs().zip(head.costs()).is_some_and(|(base, head)| holds(base, head)))
     }
 
     /// Returns the costs of base and head, if both have them.
@@ -135,13 +128,6 @@ impl Surveyed {
         match &self.outcomes {
             [WorkloadOutcome::Unsupported, WorkloadOutcome::Unsupported] => None,
             _ if self.failure().is_some() => None,
-            [WorkloadOutcome::Measured(base), WorkloadOutcome::Measured(head)]
-                if !self.behaves_alike()
-                    && self.has_seeds().contains(&false)
-                    && !is_far_slower(base, head) =>
-            {
-                Some("the sides behave differently, and one of them has no seeds".into())
-            }
             [WorkloadOutcome::Measured(base), WorkloadOutcome::Measured(_)] => (u128::from(base.whole_ns)
                 > LONGEST_TIMED.as_nanos())
             .then(|| format!("one run takes more than {LONGEST_TIMED:?}")),
@@ -160,7 +146,7 @@ impl Surveyed {
         }
         let whole_ns = base.whole_ns.midpoint(head.whole_ns).max(1);
         // So large a change needs no screening.
-        let is_suspect = is_far_slower(base, head);
+        let is_suspect = head.cpu_ns > SUSPECT_FACTOR * base.cpu_ns;
         let runs = (BLOCK_TIME.as_nanos() as u64).div_ceil(whole_ns).min(MAX_RUNS);
         let (path, cluster) = match &self.workload {
             Workload::Path(path) => (Some(path.name), Plan::named(path.name)),
@@ -173,7 +159,7 @@ impl Surveyed {
                 path,
                 runs,
                 is_suspect,
-                is_reseeded: !self.behaves_alike() && self.has_seeds() == [true; 2],
+                is_reseeded: !self.behaves_alike(),
                 seconds: ((1 + runs) * whole_ns) as f64 / 1e9,
             },
             quantities: vec![quantity],
@@ -181,10 +167,6 @@ impl Surveyed {
             head: sides[HEAD].clone(),
         })
     }
-}
-
-fn is_far_slower(base: &Costs, head: &Costs) -> bool {
-    head.cpu_ns > SUSPECT_FACTOR * base.cpu_ns
 }
 
 impl PairedComparison {
@@ -226,10 +208,19 @@ pub(super) fn request_block(
 mod tests {
     use super::*;
 
+    fn surveyed(outcomes: [WorkloadOutcome; 2]) -> Surveyed {
+        Surveyed {
+            workload: Workload::paths().next().unwrap(),
+            reseeded: outcomes.clone(),
+            outcomes,
+            refusal: None,
+        }
+    }
+
     #[test]
-    fn sides_that_behave_differently_are_timed_under_many_seeds_or_not_at_all() {
+    fn sides_that_behave_differently_are_timed_under_many_seeds() {
         let side = SideSetup { program: "p".into(), protocol: "a".into(), settings: [].into() };
-        let is_reseeded = |metric: &str, has_seeds: bool| {
+        let is_reseeded = |metric: &str| {
             let outcomes = [1.0, 2.0].map(|value| {
                 let counts = [(metric.to_string(), value)].into();
                 WorkloadOutcome::Measured(Costs {
@@ -240,13 +231,11 @@ mod tests {
                     counts,
                 })
             });
-            let reseeded = outcomes.clone().map(|outcome| has_seeds.then_some(outcome));
-            let one = Surveyed { workload: Workload::paths().next().unwrap(), outcomes, reseeded };
+            let one = surveyed(outcomes);
             let load = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU)?.load;
             Some(matches!(load, ComparisonLoad::Workload { is_reseeded: true, .. }))
         };
-        assert_eq!([true, false].map(|seeds| is_reseeded("total_messages", seeds)), [Some(true), None]);
-        assert_eq!([true, false].map(|seeds| is_reseeded("total_allocations", seeds)), [Some(false); 2]);
+        assert_eq!(["total_messages", "total_allocations"].map(is_reseeded), [Some(true), Some(false)]);
     }
 
     #[test]
@@ -255,7 +244,7 @@ mod tests {
         let outcomes = [2_000_000, 9_000_000].map(|cpu_ns| {
             WorkloadOutcome::Measured(Costs { cpu_ns, whole_ns: 10_000_000, ..Costs::default() })
         });
-        let one = Surveyed { workload: Workload::paths().next().unwrap(), outcomes, reseeded: [None, None] };
+        let one = surveyed(outcomes);
         let load = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU).unwrap().load;
         assert!(matches!(load, ComparisonLoad::Workload { is_suspect: true, runs: 5, .. }), "{load:?}");
     }
@@ -272,8 +261,7 @@ mod tests {
         };
         let side = SideSetup { program: "p".into(), protocol: "a".into(), settings: [].into() };
         let judged = |outcomes| {
-            let one =
-                Surveyed { workload: Workload::paths().next().unwrap(), outcomes, reseeded: [None, None] };
+            let one = surveyed(outcomes);
             let is_timed = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU).is_some();
             (one.failure().map(|failure| failure.exit_code()), one.reason_not_timed().is_some(), is_timed)
         };

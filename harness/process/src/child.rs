@@ -139,7 +139,6 @@ pub fn answer_of(
     let reason = ended.reason();
     match ended.status.code().and_then(|code| u8::try_from(code).ok()) {
         Some(EXIT_OK) => Ok(ended.answer()),
-        // Clap also exits with this code for an unknown subcommand.
         Some(EXIT_USAGE) => Err(ChildError::NotUnderstood { program, reason }),
         Some(EXIT_UNSAFE) => Err(ChildError::Unsafe { reason: reason.replace("SAFETY VIOLATION: ", "") }),
         _ => Err(ChildError::Failed { program, reason }),

@@ -12,8 +12,6 @@ use super::args::BenchArgs;
 
 /// The variable that chooses the preset of the scenario targets. The default preset is `quick`.
 pub const PRESET_VARIABLE: &str = "CONSENSUS_BENCH_PRESET";
-/// An alias of [`PRESET_VARIABLE`], which takes precedence if both are set.
-pub const PROFILE_VARIABLE: &str = "CONSENSUS_BENCH_PROFILE";
 /// The variable that chooses the protocols of slow bench targets: a comma-separated list of protocols and families, or `all`.
 pub const PROTOCOLS_VARIABLE: &str = "CONSENSUS_BENCH_PROTOCOLS";
 /// The variable that names a scenario file to use instead of a preset.
@@ -56,7 +54,7 @@ pub(super) fn configured_plans() -> Result<Plans, ScenarioError> {
 
 /// Returns the preset that the environment names, if any.
 fn chosen_preset() -> Option<String> {
-    [PRESET_VARIABLE, PROFILE_VARIABLE].into_iter().find_map(variable)
+    variable(PRESET_VARIABLE)
 }
 
 fn preset() -> String {

@@ -38,7 +38,7 @@ use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::{CodePath, PATHS};
 use criterion::BenchmarkGroup;
 use criterion::measurement::WallTime;
-pub use environment::{FILE_VARIABLE, PRESET_VARIABLE, PROFILE_VARIABLE, PROTOCOLS_VARIABLE};
+pub use environment::{FILE_VARIABLE, PRESET_VARIABLE, PROTOCOLS_VARIABLE};
 use environment::{chosen_protocols, configured_plans, named_protocol};
 pub use overhead::{Bare, Commit, overhead};
 pub use profiler::PprofProfiler;

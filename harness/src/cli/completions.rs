@@ -35,7 +35,7 @@ pub(super) fn script(shell: Shell, definition: Command, program: &str) -> String
     String::from_utf8_lossy(&script).into_owned()
 }
 
-/// Returns a copy of a command without its hidden flags and subcommands, which the generators would offer too.
+/// Returns a copy of a command without its hidden flags, which the generators would offer too.
 fn without_hidden(command: &Command) -> Command {
     let copy = |flag: &Arg| {
         let conflicts = command.get_arg_conflicts_with(flag).into_iter().filter(|other| !other.is_hide_set());
@@ -45,5 +45,5 @@ fn without_hidden(command: &Command) -> Command {
     Command::new(&*command.get_name().to_owned().leak())
         .about(command.get_about().cloned().unwrap_or_default())
         .args(command.get_arguments().filter(|flag| !flag.is_hide_set()).map(copy))
-        .subcommands(command.get_subcommands().filter(|below| !below.is_hide_set()).map(without_hidden))
+        .subcommands(command.get_subcommands().map(without_hidden))
 }

@@ -79,10 +79,7 @@ fn selected_protocols(command: &mut Subcommands) -> Option<&mut Vec<String>> {
             None => &mut calibrate.protocol,
         },
         Subcommands::Compare(compare) => &mut compare.judging.protocol,
-        Subcommands::Validate(validate) => &mut validate.protocol,
         Subcommands::Gate(gate) => &mut gate.judging.protocol,
-        Subcommands::Pair(pair) => &mut pair.judging.protocol,
-        Subcommands::CalibrateGate(calibrate) => &mut calibrate.protocol,
         _ => return None,
     })
 }
@@ -93,11 +90,6 @@ pub(super) fn protocol_arguments(command: &mut Subcommands) -> Vec<&mut String> 
         Subcommands::List { protocols, .. } => protocols.iter_mut().collect(),
         Subcommands::Compare(compare) => {
             [&mut compare.a, &mut compare.b].into_iter().chain(&mut compare.judging.protocol).collect()
-        }
-        Subcommands::Gate(gate) => {
-            // Without `--head`, the base is a commit.
-            let base = gate.base.as_mut().filter(|_| gate.head.is_some());
-            base.into_iter().chain(&mut gate.head).chain(&mut gate.judging.protocol).collect()
         }
         Subcommands::Conformance(conformance) => vec![&mut conformance.manifest],
         Subcommands::Coverage(_)
@@ -168,19 +160,21 @@ mod tests {
             "run",
             "explore",
             "calibrate",
-            "validate",
+            "calibrate|validate",
             "gate",
-            "calibrate-gate",
+            "calibrate|noise",
             "recommend",
             "baseline|exact",
         ] {
             let protocols = match parsed(&format!("c|{command}|--protocol|all")) {
                 Subcommands::Run(run) => run.protocol,
                 Subcommands::Explore(explore) => explore.protocol,
-                Subcommands::Calibrate(calibrate) => calibrate.protocol,
-                Subcommands::Validate(validate) => validate.protocol,
+                Subcommands::Calibrate(calibrate) => match calibrate.command {
+                    Some(CalibrateCommand::Validate(validate)) => validate.protocol,
+                    Some(CalibrateCommand::Noise(noise)) => noise.protocol,
+                    _ => calibrate.protocol,
+                },
                 Subcommands::Gate(gate) => gate.judging.protocol,
-                Subcommands::CalibrateGate(calibrate) => calibrate.protocol,
                 Subcommands::Recommend(recommend) => recommend.protocol,
                 Subcommands::Baseline(BaselineCommand::Exact { protocol }) => protocol,
                 _ => panic!("{command}"),

@@ -20,7 +20,7 @@ fn parsed(words: &str) -> Subcommands {
 }
 
 pub(super) fn visible(command: &Command) -> impl Iterator<Item = &Command> {
-    command.get_subcommands().filter(|one| !one.is_hide_set() && one.get_name() != "help")
+    command.get_subcommands().filter(|one| one.get_name() != "help")
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn long_lists_of_flags_have_headings() {
 }
 
 #[test]
-fn former_commands_are_subcommands_of_calibrate() {
+fn calibrate_has_subcommands_with_their_own_protocols() {
     let below = |words: &str| match parsed(words) {
         Subcommands::Calibrate(calibrate) => calibrate.command,
         _ => panic!("{words}"),
@@ -76,9 +76,6 @@ fn former_commands_are_subcommands_of_calibrate() {
     assert!(matches!(noise, Some(CalibrateCommand::Noise(noise)) if noise.protocol == ["a"]));
     let validate = below("calibrate validate --brief --protocol all");
     assert!(matches!(validate, Some(CalibrateCommand::Validate(validate)) if validate.protocol.is_empty()));
-    assert!(matches!(parsed("calibrate-gate --rounds 9"), Subcommands::CalibrateGate(_)));
-    assert!(matches!(parsed("validate --brief"), Subcommands::Validate(_)));
-    assert!(matches!(parsed("pair a b --strict"), Subcommands::Pair(_)));
 }
 
 /// Returns the kind that `compare` assigns to these arguments. `raft`, `pbft` and `latest` are protocols, and `PROGRAM`

@@ -207,10 +207,9 @@ pub mod pair {
         study_of,
     };
     pub use consensus_bench_paired::{
-        BLOCK_VERSION, BenchmarkPairs as Evidence, Block, BlockProgram as Arm, BlockPrograms as Arms,
-        BlockSpec, Blocks, DecidingStage as Stage, Judgement as Judged, NamedBlocks as Round, PAIRED_METRICS,
-        PairError, Rules, burn_ns, calibrate_commits, cost_of, cpu_per_commit_ns, is_quiet, judge, judge_all,
-        measure_block, order, pairs_of, run_round, shift_of, suspicious,
+        BLOCK_VERSION, BenchmarkPairs as Evidence, Block, DecidingStage as Stage, Judgement as Judged,
+        NamedBlocks as Round, PAIRED_METRICS, PairError, Rules, burn_ns, judge, judge_all, order, pairs_of,
+        shift_of, suspicious,
     };
     pub use consensus_bench_released::gate::{Rematch, Side, compare_side_by_side, why_not_judged};
 }

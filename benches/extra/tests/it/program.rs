@@ -62,6 +62,6 @@ fn simplex_sends_its_floor_and_both_certificates_from_all_to_all() {
 
 #[test]
 fn simplex_has_no_violations_with_a_byzantine_replica() {
-    let folder = call("explore --protocol simplex --byzantine 1 --seeds 4 --commands 30 --horizon-ms 2000");
+    let folder = call("explore --protocol simplex --byzantine 1 --seeds 4 --commands 30 --horizon 2s");
     assert!(std::fs::read_to_string(folder.path().join("printed")).unwrap().contains("no violations"));
 }

@@ -109,10 +109,10 @@ impl PreparedCase {
         let name = self.case.named();
         let flags = &self.flags;
         let first = self.place.run(&match self.case.command {
-            Subcommand::Tune => format!("tune {name} --scenario s {flags} --goal min-p99 --trials 4 --budget 20s --block-ms 100 --format json"),
+            Subcommand::Tune => format!("tune {name} --scenario s {flags} --goal min-p99 --blocks 4 --budget 20s --block-duration 100ms --format json"),
             // A mostly idle load would give the profile too few samples.
-            Subcommand::Profile => format!("profile s {name} {flags} --clients 1024 --time {}s --format json", patient(Duration::from_secs(2)).as_secs()),
-            _ => self.run("--save first"),
+            Subcommand::Profile => format!("profile s {name} {flags} --clients 1024 --duration {}s --format json", patient(Duration::from_secs(2)).as_secs()),
+            _ => self.run("--save-baseline first"),
         });
         if first.status.code() == Some(EXIT_USAGE.into()) {
             let why = text(&first.stderr);

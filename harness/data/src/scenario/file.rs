@@ -307,9 +307,9 @@ mod tests {
         // A built-in name takes precedence over a file of that name in the same folder.
         write("lan", "");
         assert_eq!(read_one(&over("lan")).work.topologies(), ["lan"]);
-        // Tests run in the package's folder. A path that is valid relative to the working directory stays unchanged.
-        let from_here = "topologies/wan5.toml";
-        assert_eq!(read_one(&over(from_here)).work.topologies(), [from_here]);
+        // Tests run in the package's folder, which has this file.
+        let from_here = read(&over("Cargo.toml")).unwrap_err().to_string();
+        assert!(from_here.contains(folder.path().join("Cargo.toml").to_str().unwrap()), "{from_here}");
         let missing = read(&over("no-map.toml")).unwrap_err().to_string();
         assert!(missing.contains(folder.path().join("no-map.toml").to_str().unwrap()), "{missing}");
     }

@@ -198,13 +198,11 @@ pub fn resolve(reference: &str) -> Result<Topology, TopologyError> {
     if is_path(reference, path) { read(path) } else { built_in(reference) }
 }
 
-/// Rewrites a reference from a file in `folder` for [`resolve`], making a path relative to that folder. A path that
-/// names a file only relative to the working folder stays unchanged.
+/// Rewrites a reference from a file in `folder` for [`resolve`], making a path relative to that folder.
 pub(crate) fn rebase_reference(folder: &Path, reference: &str) -> String {
     let path = folder.join(reference);
-    let only_from_here = !path.is_file() && Path::new(reference).is_file();
     match path.to_str() {
-        Some(path_text) if is_path(reference, &path) && !only_from_here => path_text.into(),
+        Some(path_text) if is_path(reference, &path) => path_text.into(),
         _ => reference.into(),
     }
 }

@@ -64,14 +64,14 @@ impl<'a> CountedRow<'a> {
         }
     }
 
-    /// Returns the runs of both sides under these seeds, as far as the sides have them.
+    /// Returns the runs of both sides under these seeds.
     pub(super) fn runs_under(&self, seeds: &[u64]) -> Vec<Run<'a>> {
         [BASE, HEAD].into_iter().flat_map(|side| self.runs_of(side, seeds)).collect()
     }
 
     fn runs_of(&self, side: usize, seeds: &[u64]) -> Vec<Run<'a>> {
-        let seeds = seeds.iter().filter(|&&seed| seed == PLAIN_SEED || self.surveyed.has_seeds()[side]);
         seeds
+            .iter()
             .map(|&seed| Run {
                 side,
                 setup: &self.pairing.sides[side],
@@ -133,7 +133,7 @@ impl<'a> CountedRow<'a> {
         let plain = self.totals.map(values_of);
         self.judged = self.seeded.judge(&CountComparison {
             plain: plain.each_ref(),
-            has_seeds: self.surveyed.has_seeds(),
+            has_seeds: [true; 2],
             rules: [(TOTAL_INSTRUCTIONS.to_string(), self.rule)].into(),
             effort: Effort::CALLGRIND,
             run: &run,

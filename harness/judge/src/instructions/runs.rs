@@ -10,8 +10,8 @@ use consensus_bench_owned::Temporary;
 use consensus_bench_paired::counted_side::{END_OF_WORKLOAD, SURVEY_TIMEOUT};
 use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, SideSetup, on_all_cores};
-use consensus_bench_process::child::{ChildError, QUICK, ask, ask_within};
-use consensus_bench_run::workloads::{METERED_FUNCTION, PLAIN_SEED, Workload, WorkloadOutcome};
+use consensus_bench_process::child::{ChildError, ask_within};
+use consensus_bench_run::workloads::{METERED_FUNCTION, PLAIN_SEED, Workload};
 use protocol_core::locked;
 
 use super::kept::KeptCounts;
@@ -39,39 +39,18 @@ impl Run<'_> {
     }
 }
 
-/// The way in which programs run their workloads. Both sides need the same, and earlier releases have only the later ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Method {
-    /// Each run has a copy of a process that has warmed up.
-    Warmed,
-    /// Each run has a copy of a fresh process.
-    Forked,
-    /// The runs under the plain seed share one process.
-    Shared,
-}
-
 /// The runs of the two programs. Callgrind takes seconds to start, so callers ask for many runs at once.
 pub(super) struct Runs {
-    method: Method,
     kept: [KeptCounts; 2],
     executed: Mutex<BTreeMap<(usize, String), Arc<Executed>>>,
 }
 
 impl Runs {
-    /// Prepares the runs of two programs. `have_seeds` is false if one of them has only the plain seed.
-    pub(super) fn new(programs: [&Path; 2], have_seeds: bool, valgrind: &str) -> Runs {
-        let warms_up = |program: &&Path| {
-            ask::<Vec<u32>>(program, &ChildRequest::Warmed { runs: Vec::new() }, QUICK).is_ok()
-        };
-        let method = match have_seeds {
-            true if programs.iter().all(warms_up) => Method::Warmed,
-            true => Method::Forked,
-            false => Method::Shared,
-        };
-        let tool = format!("{valgrind} {method:?} {}", can_disable_aslr());
+    /// Prepares the runs of two programs.
+    pub(super) fn new(programs: [&Path; 2], valgrind: &str) -> Runs {
+        let tool = format!("{valgrind} {}", can_disable_aslr());
         let home = consensus_bench_command::store().home;
         Runs {
-            method,
             kept: programs.map(|program| KeptCounts::of(&home, program, &tool)),
             executed: Mutex::default(),
         }
@@ -97,10 +76,9 @@ impl Runs {
         ComparisonError::first_of(ended.into_iter().filter_map(Result::err)).map_or(Ok(()), Err)
     }
 
-    /// Returns the place for a run's file. A scenario may read other files, and a shared process depends on its other runs.
+    /// Returns the place for a run's file. A scenario may read other files.
     fn kept_for(&self, run: &Run<'_>) -> Option<&KeptCounts> {
-        (matches!(run.workload, Workload::Path(_)) && self.method != Method::Shared)
-            .then(|| &self.kept[run.side])
+        matches!(run.workload, Workload::Path(_)).then(|| &self.kept[run.side])
     }
 
     fn remember(&self, run: &Run<'_>, file: &[u8]) -> Option<()> {
@@ -120,53 +98,23 @@ impl Runs {
             let own = sides[run.side];
             let parts = (cores * own / runs.len()).min(own / RUNS_PER_START).max(1);
             seen[run.side] += 1;
-            let batch = match self.method {
-                Method::Warmed => (seen[run.side] % parts).to_string(),
-                // An earlier release takes one setting at a time.
-                Method::Forked | Method::Shared => format!("{:?} {}", run.setup.settings, run.seed),
-            };
-            batches.entry((batch, run.side)).or_default().push(*run);
+            batches.entry((seen[run.side] % parts, run.side)).or_default().push(*run);
         }
         batches.into_values().collect()
     }
 
     /// Counts runs of one side in one process of callgrind.
     fn count(&self, runs: &[Run<'_>]) -> Result<(), ChildError> {
-        let Run { side, setup, seed, .. } = runs[0];
+        let Run { side, setup, .. } = runs[0];
         let program = &setup.program;
         let failed = |reason: String| ChildError::Failed { program: program.clone(), reason };
         let folder = Temporary::folder().map_err(|error| failed(error.to_string()))?;
         let file = folder.path().join("counts");
-        let workloads: Vec<Workload> = runs.iter().map(|run| run.workload.clone()).collect();
-        let asked = Box::new(WorkloadsRequest::new(setup, &workloads));
-        let in_copies = |request: ChildRequest, options: &[String]| {
-            let callgrind = command(program, METERED_FUNCTION, &file.with_extension("%p"), options);
-            ask_within::<Vec<u32>>(callgrind, program, &request, SURVEY_TIMEOUT)
-        };
-        let extensions = match self.method {
-            Method::Warmed => {
-                let runs = runs.iter().map(|run| (run.request(), run.seed)).collect();
-                in_copies(ChildRequest::Warmed { runs }, &[format!("--zero-before=*{END_OF_WORKLOAD}*")])?
-            }
-            Method::Shared if seed == PLAIN_SEED => {
-                let callgrind = command(
-                    program,
-                    METERED_FUNCTION,
-                    &file,
-                    &[format!("--dump-before=*{END_OF_WORKLOAD}*")],
-                );
-                ask_within::<Vec<WorkloadOutcome>>(
-                    callgrind,
-                    program,
-                    &ChildRequest::Workloads(asked),
-                    SURVEY_TIMEOUT,
-                )?;
-                (1..).take(runs.len()).collect()
-            }
-            Method::Forked | Method::Shared => {
-                in_copies(ChildRequest::Forked { asked, seeds: vec![seed] }, &[])?
-            }
-        };
+        let options = [format!("--zero-before=*{END_OF_WORKLOAD}*")];
+        let callgrind = command(program, METERED_FUNCTION, &file.with_extension("%p"), &options);
+        let request =
+            ChildRequest::Warmed { runs: runs.iter().map(|run| (run.request(), run.seed)).collect() };
+        let extensions: Vec<u32> = ask_within(callgrind, program, &request, SURVEY_TIMEOUT)?;
         for (run, extension) in runs.iter().zip(extensions) {
             let counts = std::fs::read(file.with_extension(extension.to_string()))
                 .map_err(|error| failed(error.to_string()))?;

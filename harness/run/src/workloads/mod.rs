@@ -59,7 +59,7 @@ pub const COUNTS: [&Key; 12] = [
 ];
 /// The relative difference from a committed held heap that is tolerated. The sizes of types vary with compilers.
 pub const HELD_HEAP_TOLERANCE: f64 = 0.02;
-/// The seed under which a workload runs just as it is written. Committed counts and earlier programs have only this one.
+/// The seed under which a workload runs just as it is written. Committed counts have only this one.
 pub const PLAIN_SEED: u64 = 0;
 /// The distance between the simulator's seeds for two seeds of a workload. A scenario counts up from its own seed.
 const SEED_STRIDE: u64 = 1 << 20;
@@ -112,7 +112,7 @@ pub struct Costs {
     pub cpu_ns: u64,
     /// The CPU time of the whole run, with its preparation and its checks.
     pub whole_ns: u64,
-    /// The requests that were acknowledged in the measured part. Earlier programs report none.
+    /// The requests that were acknowledged in the measured part.
     #[serde(default)]
     pub commits: u64,
     /// The values of [`COUNTS`] by name. Those of the heap are absent if they would vary from run to run.

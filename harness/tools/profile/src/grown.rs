@@ -33,10 +33,10 @@ pub struct FunctionSamples {
     pub(super) all: u64,
     /// The samples of the most frequently sampled functions.
     pub(super) functions: BTreeMap<String, u64>,
-    /// The samples within each function of the code under test, including its callees. Earlier versions report none.
+    /// The samples within each function of the code under test, including its callees.
     #[serde(default)]
     pub(super) within: BTreeMap<String, u64>,
-    /// The collapsed stacks as a flame graph shows them. Earlier versions report none.
+    /// The collapsed stacks as a flame graph shows them.
     #[serde(default)]
     pub(super) outline: String,
 }

@@ -59,6 +59,7 @@ pub use difference::{ComparedCost, CostChange, Difference, difference};
 pub use files::{PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles};
 pub use flame_graph::FlameGraphError;
 pub use floors::over_floor;
+pub use grown::FunctionSamples;
 pub use growth::Size;
 pub use library_share::sample_owners;
 pub use life::run_life_here;

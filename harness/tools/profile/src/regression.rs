@@ -149,20 +149,14 @@ fn grown_in_blocks(pairing: &Pairing, spec: &PairedComparison, result: &PairedRe
     let cpu_ns = [base, base * (1.0 + result.metrics.get(BlockQuantity::CPU.metric)?.shift.relative)];
     let seconds = seconds_to_sample(cpu_ns)
         .map_or(MAX_PROFILE_S, |seconds| seconds.clamp(MIN_PROFILE_S, MAX_PROFILE_S));
-    let loads = match spec.load {
-        ComparisonLoad::Timed(load) => vec![BlockLoad::new(load, 0, seconds)],
-        // Earlier versions know only the second load.
-        ComparisonLoad::Saturated(clients) => {
-            vec![BlockLoad::Saturated { clients, commits: 0 }, BlockLoad::Closed { clients, commits: 0 }]
-        }
+    let load = match spec.load {
+        ComparisonLoad::Timed(load) => BlockLoad::new(load, 0, seconds),
+        ComparisonLoad::Saturated(clients) => BlockLoad::Saturated { clients, commits: 0 },
         ComparisonLoad::Life(_) | ComparisonLoad::Fixed(..) | ComparisonLoad::Workload { .. } => return None,
     };
     let sample = |setup: &SideSetup| {
-        let part =
-            |&load| ChildRequest::Profile { block: Box::new(spec.block_request(setup, load)), seconds };
-        loads
-            .iter()
-            .find_map(|load| ask::<FunctionSamples>(&setup.program, &part(load), ROW_BLOCK_TIMEOUT).ok())
+        let request = ChildRequest::Profile { block: Box::new(spec.block_request(setup, load)), seconds };
+        ask::<FunctionSamples>(&setup.program, &request, ROW_BLOCK_TIMEOUT).ok()
     };
     Some(explain(sample_sides(pairing, sample)?.each_ref(), cpu_ns, &pairing.edits, per_commit))
 }

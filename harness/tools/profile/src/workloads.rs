@@ -27,7 +27,7 @@ use crate::simulated::{Enough, sample_events, sample_workload};
 /// `MAX_SAMPLED_CPU_S`, or `LONGEST` has passed.
 const SAMPLED_GROWTH_S: f64 = 0.25;
 const MAX_SAMPLED_CPU_S: f64 = 1.5;
-/// The samples that a second of a request stands for. Requests name seconds, because earlier programs need them.
+/// The samples that a second of a request stands for.
 const SAMPLES_PER_S: f64 = 500.0;
 const LONGEST: Duration = Duration::from_secs(8);
 /// The time for which the workload is repeated while counted events are sampled.

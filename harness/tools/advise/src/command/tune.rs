@@ -17,12 +17,11 @@ use consensus_bench_load::progress::{Step, Steps, Verbosity};
 use consensus_bench_model::calibration::{self, CalibrationError, check_costs};
 use consensus_bench_process::exit::{EXIT_OK, unless_interrupted};
 use consensus_bench_process::output::{note, report_error, say};
-use consensus_bench_run::settle::resize::speed_up;
 use consensus_bench_run::suite::Suite;
 
 use consensus_bench_command::admit::{admit, single_job};
 use consensus_bench_command::failure::Failure;
-use consensus_bench_command::overrides::{ClusterOverrides, Overrides, parse_speed};
+use consensus_bench_command::overrides::{ClusterOverrides, Overrides};
 use consensus_bench_command::{Format, Source, help, settings, store, values};
 
 /// The usual number of intervals in a phase. A constant load counts as two phases.
@@ -64,9 +63,6 @@ pub struct Tune {
     /// Uses an open loop at this rate, instead of the load that scenario and goal imply
     #[arg(long, value_name = "PER_S", value_parser = values::rate, help_heading = help::OVERRIDES)]
     rate: Option<f64>,
-    /// Multiplies the scenario's rate by this factor; a former way to set `--rate`
-    #[arg(long, hide = true, value_name = "TIMES", value_parser = parse_speed, help_heading = help::OVERRIDES)]
-    speed: Option<f64>,
     /// Percentage of requests that are reads
     #[arg(long, value_name = "PERCENT", value_parser = values::percent_up_to(100.0), help_heading = help::OVERRIDES)]
     reads: Option<f64>,
@@ -166,9 +162,6 @@ impl Tune {
         let mut plan =
             consensus_bench_command::chosen_plans(&self.source.plans()?, &[&self.scenario])?.remove(0);
         self.cluster.apply(&mut plan);
-        if let Some(speed) = self.speed {
-            speed_up(&mut plan, speed);
-        }
         plan.read_percent = plan.read_percent.map(|own| self.reads.unwrap_or(own));
         self.choose_topology(&mut plan)?;
         let job = single_job(&suite, plan)?;
@@ -188,15 +181,8 @@ impl Tune {
     /// Returns the given flags that have no effect on this trial, each with the reason.
     fn ineffective_flags(&self, trial: &Trial) -> impl Iterator<Item = (&'static str, &'static str)> {
         let has_block = self.block_duration.is_some();
-        let has_own_rate = matches!(trial.load, LoadKind::Open { .. }) && self.rate.is_none();
         let flags = [
             ("rate", self.rate.is_some() && self.clients.is_some(), "`--clients` chooses a closed loop"),
-            // `speed_up` reports a scenario without phases.
-            (
-                "speed",
-                self.speed.is_some() && !has_own_rate && !trial.job.plan.phases.is_empty(),
-                "the load is not the scenario's rate",
-            ),
             ("block-duration", has_block && self.adapt, "`--adapt` measures intervals instead of blocks"),
             (
                 "block-duration",
@@ -278,7 +264,7 @@ impl Tune {
     /// Formats the flags with which `run` measures the tuned scenario. It can change only the rate of phases.
     fn run_flags(&self, trial: &Trial) -> String {
         let rate = self.rate.filter(|_| !trial.job.plan.phases.is_empty());
-        let overrides = Overrides { cluster: self.cluster, speed: self.speed, rate, ..Overrides::default() };
+        let overrides = Overrides { cluster: self.cluster, rate, ..Overrides::default() };
         self.source.flags() + &overrides.flags()
     }
 

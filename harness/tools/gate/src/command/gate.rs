@@ -46,14 +46,11 @@ pub struct Gate {
     /// Git revision to compare with; by default the committed baselines
     #[arg(long, value_name = "COMMIT", help_heading = help::BASE)]
     pub base: Option<String>,
-    /// Judges this protocol against the one named by `--base`; the former spelling of `compare BASE HEAD`
-    #[arg(long, hide = true, value_name = "PROTOCOL", requires = "base", conflicts_with_all = ["tier", "counts_of_base", "protocol"], help_heading = help::BASE)]
-    pub head: Option<String>,
     /// Recomputes the exact counts on the base commit instead of using the committed counts
     #[arg(long, requires = "base", help_heading = help::BASE)]
     counts_of_base: bool,
     /// Runs only this part of the seeds of `safety`, as in 2/4, so that the jobs of a CI matrix can share them
-    #[arg(long, value_name = "K/N", value_parser = parse_shard, conflicts_with = "head", help_heading = help::SELECTION)]
+    #[arg(long, value_name = "K/N", value_parser = parse_shard, help_heading = help::SELECTION)]
     shard: Option<Shard>,
     /// The flags that control the verdict.
     #[command(flatten)]
@@ -68,18 +65,6 @@ fn parse_shard(text: &str) -> Result<Shard, String> {
     shard.ok_or_else(|| {
         "write the shard's number and the number of shards, as in 2/4; the first shard is 1".into()
     })
-}
-
-/// The arguments of `pair`.
-#[derive(Args)]
-pub struct PairPrograms {
-    /// The base: a build of this program, or one of its protocols
-    base: PathBuf,
-    /// The changed build or protocol
-    head: PathBuf,
-    /// The flags that control the verdict.
-    #[command(flatten)]
-    pub judging: Judging,
 }
 
 /// The flags of every command that gives a verdict by the policy.
@@ -178,11 +163,6 @@ impl Gate {
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         // Do this before reading the policy, which can fail too.
         prepare_outputs(&self.judging.write)?;
-        if let (Some(base), Some(head)) = (&self.base, &self.head) {
-            let report =
-                self.judging.of_named(suite, [suite.get(base)?, suite.get(head)?], &Chosen::default())?;
-            return Ok(self.judging.show_whole(report));
-        }
         let store = Store::from_environment(&machine::describe().fingerprint);
         let (policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
         let policy = with_shard(policy, self.shard);
@@ -224,24 +204,6 @@ impl Gate {
             return Ok(self.judging.show_whole(report));
         }
         Ok(self.judging.show(&Report { demands: self.judging.demands(false), ..report }, None))
-    }
-}
-
-impl PairPrograms {
-    /// Returns both sides if they name protocols of this suite rather than files.
-    fn named_protocols<'a>(&self, suite: &'a Suite) -> Option<[&'a Registration; 2]> {
-        let named = |side: &Path| suite.get(side.to_str().filter(|_| !side.exists())?).ok();
-        Some([named(&self.base)?, named(&self.head)?])
-    }
-
-    /// Runs the command and returns its exit code.
-    pub fn run(&self, all: &Suite) -> Result<u8, Failure> {
-        let programs = Programs { base: self.base.clone(), head: self.head.clone() };
-        let report = match self.named_protocols(all) {
-            Some(named) => self.judging.of_named(all, named, &Chosen::default())?,
-            None => self.judging.of_programs(all, &programs, &Chosen::default())?,
-        };
-        Ok(self.judging.show_whole(report))
     }
 }
 

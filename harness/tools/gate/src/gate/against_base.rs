@@ -39,23 +39,36 @@ impl From<BuiltPrograms> for CountedPrograms {
 }
 
 impl Gate<'_> {
-    /// Judges the workloads of a suite. Returns `None` if the base's program is too old to have any.
+    /// Judges the workloads of a suite. Also returns whether the base's program accepts any of them.
     pub(super) fn workloads_against_base(
         &mut self,
         suite: &Suite,
         programs: &CountedPrograms,
         workloads: &[Workload],
         progress: &impl Fn(&str),
-    ) -> Result<Option<TierReport>, GateError> {
+    ) -> Result<(TierReport, bool), GateError> {
         let policy = &self.options.policy;
         let mut report = empty_report(Tier::Exact);
         if workloads.is_empty() {
-            return Ok(Some(report));
+            return Ok((report, true));
         }
         self.record_names_of_workloads(workloads);
         let head = programs.head.as_ref().unwrap_or(&programs.base).clone();
         let built = BuiltPrograms { base: programs.base.clone(), head };
-        let Ok(listings) = Listings::of(&built) else { return Ok(None) };
+        let listings = match Listings::of(&built) {
+            Ok(listings) => listings,
+            Err(error) => {
+                let reason = error.to_string();
+                report.findings.push(row_finding(
+                    Tier::Exact,
+                    PATHS_NAME,
+                    FindingVerdict::Inconclusive,
+                    &reason,
+                    policy,
+                ));
+                return Ok((report, false));
+            }
+        };
         let row_of_all = |protocol: &str| format!("{PATHS_NAME}/{protocol}");
         let removed = listings.removed().filter(|name| self.is_selected(name));
         report.findings.extend(
@@ -80,10 +93,8 @@ impl Gate<'_> {
             }
         }
         let mut found = self.compare(&mut pairings, &self.options_of(Tier::Exact), progress);
-        if found.lacks_workloads && found.counts.judged == 0 {
-            return Ok(None);
-        }
-        for (_, failure) in found.failures {
+        let has_workloads = !found.lacks_workloads || found.counts.judged > 0;
+        for (_, failure) in found.failures.into_iter().filter(|(_, failure)| !failure.is_unsupported()) {
             if let ComparisonError::Base(_, reason) = failure {
                 return Err(GateError::BaseCounts(reason));
             }
@@ -96,7 +107,7 @@ impl Gate<'_> {
             report.notes.push(reason);
         }
         report.fine_print.extend(describe_unsupported(&found.unsupported));
-        Ok(Some(report))
+        Ok((report, has_workloads))
     }
 
     /// Records the rows and counts of the workloads, which rules of the policy may name.

@@ -120,15 +120,13 @@ impl Gate<'_> {
         let programs = self.counted_programs(progress)?;
         let suite = self.suite.select(self.reached.as_deref().unwrap_or_default())?;
         let mut report = empty_report(Tier::Exact);
-        match self.workloads_against_base(&suite, &programs, workloads, progress)? {
-            Some(judged) => add_part(&mut report, judged),
-            None => {
-                report
-                    .notes
-                    .push("the base's program has no workloads, so only scenarios are counted".into());
-                if plans.is_empty() {
-                    plans = plans_named(&self.options.policy, &[COST_SCENARIO.into()])?;
-                }
+        let (of_workloads, has_workloads) =
+            self.workloads_against_base(&suite, &programs, workloads, progress)?;
+        add_part(&mut report, of_workloads);
+        if !has_workloads {
+            report.notes.push("the base's program has no workloads, so only scenarios are counted".into());
+            if plans.is_empty() {
+                plans = plans_named(&self.options.policy, &[COST_SCENARIO.into()])?;
             }
         }
         let (plans, notes) = runnable_plans(&suite, plans);

@@ -25,10 +25,10 @@ pub(super) struct Listings<'a> {
 #[derive(Deserialize)]
 struct ListedProtocol {
     name: String,
-    /// Whether it can be measured in a long closed loop. The earliest programs have only such protocols.
-    closed_loop: Option<bool>,
-    /// The settings that it is registered with. Earlier programs do not list them.
-    settings: Option<BTreeMap<String, f64>>,
+    /// Whether it can be measured in a long closed loop.
+    closed_loop: bool,
+    /// The settings that it is registered with.
+    settings: BTreeMap<String, f64>,
 }
 
 impl<'a> Listings<'a> {
@@ -46,9 +46,9 @@ impl<'a> Listings<'a> {
 
     /// Returns the names of the protocols of base and head that can be measured in a long closed loop.
     pub(super) fn with_closed_loops(&self) -> [Vec<String>; 2] {
-        self.listed.each_ref().map(|side| {
-            side.iter().filter(|one| one.closed_loop != Some(false)).map(|one| one.name.clone()).collect()
-        })
+        self.listed
+            .each_ref()
+            .map(|side| side.iter().filter(|one| one.closed_loop).map(|one| one.name.clone()).collect())
     }
 
     /// Returns the names of the protocols that only the base has.
@@ -57,26 +57,21 @@ impl<'a> Listings<'a> {
         base.iter().map(|one| one.name.as_str()).filter(|name| head.iter().all(|one| one.name != *name))
     }
 
-    /// Returns a protocol that both programs have, each with its own settings. A program that does not list them gets
-    /// those of the head, or else those of `own`, the protocol in this program.
+    /// Returns a protocol that both programs have, each with its own settings. `own` is the protocol in this program.
     pub(super) fn pairing(&self, name: &str, own: Option<&Registration>) -> Option<Pairing> {
         let [base, head] = self.listed.each_ref().map(|side| side.iter().find(|one| one.name == name));
         let (base, head) = base.zip(head)?;
-        let setup = |program: &Path, listed: &ListedProtocol| {
-            let settings =
-                listed.settings.as_ref().or(head.settings.as_ref()).or(own.map(|own| &own.settings));
-            SideSetup {
-                program: program.into(),
-                protocol: name.into(),
-                settings: settings.cloned().unwrap_or_default(),
-            }
+        let setup = |program: &Path, listed: &ListedProtocol| SideSetup {
+            program: program.into(),
+            protocol: name.into(),
+            settings: listed.settings.clone(),
         };
         Some(Pairing {
             // The replicas of a protocol that this program does not know may be anywhere.
             host: own.map_or(Host::Processes, Host::of),
             read_modes: own.map(|own| read_modes(&own.protocol.descriptor())).unwrap_or_default(),
             tunables: own.map(|own| own.protocol.descriptor().tunables).unwrap_or_default(),
-            is_gossip: head.closed_loop == Some(false),
+            is_gossip: !head.closed_loop,
             ..Pairing::new([setup(&self.built.base, base), setup(&self.built.head, head)])
         })
     }

@@ -51,7 +51,7 @@ mod workloads;
 
 pub use crate::policy::row;
 pub use crate::{policy, released, report};
-pub use batch::run_schedules;
+pub use batch::{BatchResult, run_schedules};
 pub use consensus_bench_data::escape::as_typed;
 pub use consensus_bench_explore::ExploreError;
 pub use consensus_bench_judge::benchmark::CLIENTS;

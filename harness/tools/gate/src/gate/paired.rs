@@ -32,8 +32,6 @@ use crate::report::{FindingVerdict, PROTOCOL_IS_GONE, Tier, TierReport, VerdictE
 pub struct ProgramComparison<'a> {
     /// The program of the base commit.
     pub base: &'a Path,
-    /// Unused, because each round runs its own copies of both programs.
-    pub copy: &'a Path,
     /// The program of the head.
     pub head: &'a Path,
     /// The protocols that both programs have.
@@ -166,8 +164,8 @@ fn compare_with(
     compare(pairings, options, surveys, observer).into_iter().collect()
 }
 
-/// Fails if a side can't run `commit`, unless a violation of the head explains that. Earlier programs have no `commit` for
-/// gossip.
+/// Fails if a side can't run `commit`, unless a violation of the head explains that. Gossip is exempt, because it does not
+/// guarantee delivery.
 pub(super) fn require_commits(found: &Findings, pairings: &[Pairing]) -> Result<(), PairError> {
     let is_unsafe =
         found.iter().any(|one| one.verdict == FindingVerdict::Unsafe && one.effect == VerdictEffect::Block);
@@ -184,7 +182,7 @@ pub fn judge_programs(
     comparison: &ProgramComparison<'_>,
     progress: impl Fn(&str),
 ) -> Result<ComparisonOutcome, PairError> {
-    let &ProgramComparison { base, head, protocols, noise, policy, seed, .. } = comparison;
+    let &ProgramComparison { base, head, protocols, noise, policy, seed } = comparison;
     let built = BuiltPrograms { base: base.into(), head: head.into() };
     let listings = Listings::of(&built)?;
     let mut pairings = Vec::new();

@@ -80,11 +80,6 @@ pub enum ProveError {
     /// The protocol has no virtual time.
     #[error("{0}: nothing can be proven without fault schedules, which need virtual time")]
     NotSimulated(LaunchError),
-    /// Never returned, because every family can be proven. Released programs may name it.
-    #[error(
-        "`{0}` disseminates commands without responding to clients, so it has no CPU time per commit to compare"
-    )]
-    NoCommits(String),
     #[error("HEAD is on its base branch: name the commit to compare with, as in `--base HEAD^`")]
     NoBaseBranch,
     #[error("`{0}` is the checked-out commit: check out the change, or name an earlier commit with `--base`")]

@@ -105,7 +105,7 @@ impl FromStr for PredictionRequest {
                 "clients" => load = Some(ModelledLoad::Clients(whole()?)),
                 "rate" => load = Some(ModelledLoad::Rate(number(1e-3)?)),
                 "replicas" => replicas = Some(whole()?),
-                "topology" | "delay" | "delay_ms" if place.is_some() => {
+                "topology" | "delay" if place.is_some() => {
                     return Err("give either topology or delay, and only once".into());
                 }
                 "topology" => place = Some(TargetNetwork::Topology(value.into())),
@@ -114,8 +114,6 @@ impl FromStr for PredictionRequest {
                         .map_err(|reason| format!("`{part}`: {reason}"))?;
                     place = Some(TargetNetwork::DelayMs(values::milliseconds(delay)));
                 }
-                // The former spelling of `delay`.
-                "delay_ms" => place = Some(TargetNetwork::DelayMs(number(0.0)?)),
                 _ => {
                     return Err(format!(
                         "no key `{key}`; available: clients, rate, replicas, topology, delay"
@@ -386,19 +384,19 @@ mod tests {
             request,
             PredictionRequest { load: ModelledLoad::Clients(128), replicas: Some(5), place: topology }
         );
-        let request: PredictionRequest = "rate=2.5e3,delay_ms=0".parse().unwrap();
+        let request: PredictionRequest = "rate=2.5e3,delay=0s".parse().unwrap();
         assert_eq!(
             (request.load, request.place),
             (ModelledLoad::Rate(2_500.0), Some(TargetNetwork::DelayMs(0.0)))
         );
-        assert_eq!("rate=9,delay=1500us".parse::<PredictionRequest>(), "rate=9,delay_ms=1.5".parse());
+        assert_eq!("rate=9,delay=1500us".parse::<PredictionRequest>(), "rate=9,delay=1.5ms".parse());
         for (text, expected) in [
             ("rate=9,delay=20", "with its unit"),
             ("replicas=3", "clients=… or rate=… is missing"),
             ("clients=0", "a number from 1"),
             ("clients=1.5", "a whole number"),
             ("clients=2,rate=3", "give either clients or rate, and only once"),
-            ("clients=2,topology=lan,delay_ms=3", "give either topology or delay, and only once"),
+            ("clients=2,topology=lan,delay=3ms", "give either topology or delay, and only once"),
             ("clients", "`clients` is not KEY=VALUE"),
             ("speed=3", "no key `speed`; available: clients"),
             ("rate=inf", "a number from"),

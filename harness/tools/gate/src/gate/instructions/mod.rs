@@ -14,7 +14,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-pub use program::count_work;
+pub use program::{CountResponse, count_work};
 pub use summary::{Per, WorkloadCounts};
 
 use consensus_bench_callgrind::valgrind_version;
@@ -152,7 +152,6 @@ impl Gate<'_> {
             (Some(committed), _) => (committed, ReferenceSource::Committed(BASELINE_COMMAND)),
             (None, None) => return self.nothing_committed(),
             (None, Some(built)) => match asked.supported_by(&built.base) {
-                // The base's program may be too old to understand the request.
                 Err(ChildError::NotUnderstood { reason, .. }) => {
                     let reason = format!("the base's program can't be counted: {reason}");
                     let required = self.options.policy.instructions.required;

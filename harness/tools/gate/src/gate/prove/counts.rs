@@ -161,10 +161,11 @@ impl Gate<'_> {
             .collect();
         let programs = built.into();
         let workloads = listed_workloads(policy).map_err(GateError::from)?;
-        let of_workloads = self.workloads_against_base(self.suite, &programs, &workloads, progress)?;
+        let (of_workloads, has_workloads) =
+            self.workloads_against_base(self.suite, &programs, &workloads, progress)?;
         let has_completed = head.iter().all(|row| row.outcome == Outcome::Completed);
         let mut rows = [base, head];
-        if !is_cost_listed && of_workloads.is_some() && has_completed {
+        if !is_cost_listed && has_workloads && has_completed {
             rows.iter_mut().for_each(|side| side.retain(|row| row.plan.name != COST_SCENARIO));
         }
         let mut report = match rows.iter().all(Vec::is_empty) {
@@ -175,10 +176,7 @@ impl Gate<'_> {
             .findings
             .retain(|one| !below.iter().any(|two| (&two.row, &two.metric) == (&one.row, &one.metric)));
         report.findings.extend(below);
-        match of_workloads {
-            Some(judged) => add_part(&mut report, judged),
-            None => report.notes.push("the base's program has no workloads".into()),
-        }
+        add_part(&mut report, of_workloads);
         Ok(report)
     }
 }

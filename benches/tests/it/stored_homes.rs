@@ -1,4 +1,4 @@
-//! Opens what each release has stored. `released_homes.tar.gz` has a folder for each, with the files that its program wrote,
+//! Opens what each release has stored. `stored_homes.tar.gz` has a folder for each, with the files that its program wrote,
 //! apart from pages and pictures. Every home has the pinned history of its runs and a baseline.
 
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use crate::place::{Place, text};
 /// A home's folder, its entries in the history, and its baseline's rows.
 type Home = (&'static str, usize, usize);
 
-const RELEASES: [(&str, &[Home]); 8] = [
+const RELEASES: [(&str, &[Home]); 9] = [
     ("ee36482", &[("home", 8, 4)]),
     ("446db4d", &[("home", 8, 4)]),
     ("ef75049", &[("home", 8, 4), ("home-series", 7, 3)]),
@@ -18,11 +18,12 @@ const RELEASES: [(&str, &[Home]); 8] = [
     ("adfee56", &[("home", 8, 4), ("home-lives", 2, 2)]),
     ("63ee10a", &[("home", 8, 4), ("home-work", 1, 1)]),
     ("c8f7cf7", &[("home", 8, 4), ("home-paths", 2, 2)]),
+    ("25f9d746", &[("home", 8, 4), ("home-settings", 2, 2)]),
 ];
 
 fn unpack() -> Place {
     let place = Place::new();
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/released_homes.tar.gz");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/stored_homes.tar.gz");
     assert!(
         Command::new("tar").arg("-xzf").arg(archive).current_dir(place.path()).status().unwrap().success()
     );
@@ -94,5 +95,5 @@ fn the_receipts_and_schedules_of_every_release_run() {
             }
         }
     }
-    assert_eq!(opened, 9);
+    assert_eq!(opened, 10);
 }
