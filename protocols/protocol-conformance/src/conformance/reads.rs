@@ -133,7 +133,8 @@ pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
 /// Checks that an isolated leader answers no read with stale data while another leader accepts writes.
 pub fn a_leader_that_was_replaced_answers_no_read(protocol: &dyn Protocol) {
     let Some(old) = stale_reads(protocol, None) else {
-        return not_tried("a_leader_that_was_replaced_answers_no_read", "it does not support reads");
+        let why = "it does not support reads, or its clients do not follow a leader";
+        return not_tried("a_leader_that_was_replaced_answers_no_read", why);
     };
     assert_eq!(old, 0, "reads that the old leader answered with an overwritten value");
 }
