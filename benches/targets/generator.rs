@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus_bench::bench::{BenchArgs, with_criterion};
-use consensus_bench::exit::{EXIT_OK, final_code};
-use consensus_bench::load::{Book, Ended, Pacer, Recorder, Schedule};
-use consensus_bench::output::say;
-use consensus_bench::scenario::Arrivals;
+use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_load::ledger::RequestEnd;
+use consensus_bench_load::load::{ArrivalSchedule, Pacer, Recorder, RequestTracker};
+use consensus_bench_process::exit::{EXIT_OK, final_code};
+use consensus_bench_process::output::say;
 use criterion::Criterion;
 use protocol_core::{Answers, Committed, Phases, Slot, notices};
 
@@ -54,7 +55,7 @@ fn record(criterion: &mut Criterion) {
         bencher.iter(|| {
             // Vary the latency pseudo-randomly, so that no bucket stays in a register.
             latency = latency.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let end = Ended::answered(0, (latency >> 44) + 256);
+            let end = RequestEnd::answered(0, (latency >> 44) + 256);
             recorder.requests.end(&end);
             recorder.record_service(&end, latency & 0xFF, Some(&PHASES));
         });
@@ -63,7 +64,7 @@ fn record(criterion: &mut Criterion) {
 
 /// Measures registering one request in the `Book` and answering it, as in a real run.
 fn answer(criterion: &mut Criterion) {
-    let book = Book::new(Instant::now(), NO_TIMEOUT, 1024);
+    let book = RequestTracker::new(Instant::now(), NO_TIMEOUT, 1024);
     book.begin_window(book.new_recorder());
     let committed = Committed { slot: Slot(1), output: 0, phases: Phases::default() };
     criterion.bench_function("generator/send_and_answer", |bencher| {
@@ -79,10 +80,10 @@ fn answer(criterion: &mut Criterion) {
 fn pace(id: &str, rate: f64, seconds: f64) {
     let thread = std::thread::spawn(move || {
         let pacer = Pacer::start();
-        let book = Arc::new(Book::new(pacer.epoch(), TIMEOUT, usize::MAX));
+        let book = Arc::new(RequestTracker::new(pacer.epoch(), TIMEOUT, usize::MAX));
         book.begin_window(book.new_recorder());
         let mut lateness = Recorder::new(TIMEOUT).queue_delay;
-        for offset in Schedule::new(Arrivals::Poisson, rate, seconds, 1) {
+        for offset in ArrivalSchedule::new(Arrivals::Poisson, rate, seconds, 1) {
             pacer.sleep_until(offset);
             let now = pacer.now_ns();
             lateness.saturating_record(now.saturating_sub(offset));

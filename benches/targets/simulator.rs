@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use consensus_bench::bench::{BenchArgs, with_criterion};
-use consensus_bench::exit::{EXIT_OK, final_code};
+use consensus_bench_process::exit::{EXIT_OK, final_code};
 use criterion::{BenchmarkId, Criterion, Throughput};
 use protocol_core::{Command, CommandId, Simulation, SimulationSpec, Time, notices};
 

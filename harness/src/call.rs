@@ -2,7 +2,6 @@
 //! and judges its own rows. The targets share only an HTML report and a record of whether the filter has matched.
 
 use consensus_bench_data::files::{Document, FileError};
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_process::caller::calling_cargo;
 use consensus_bench_store::{RESULTS_FILE, Store};
 use serde::{Deserialize, Serialize};
@@ -76,8 +75,7 @@ impl Call {
     }
 
     /// Adds a run to this invocation and returns all its runs. The record of any other invocation is overwritten.
-    pub fn add(self, store: &impl ToInner<Store>, run: &str) -> Result<Vec<String>, FileError> {
-        let store = &*store.to_inner();
+    pub fn add(self, store: &Store, run: &str) -> Result<Vec<String>, FileError> {
         let mut record = self.read_record(store);
         record.runs.push(run.into());
         RECORD_FORMAT.write(&store.home.join(RECORD_FILE), &record)?;

@@ -3,15 +3,14 @@
 
 use std::process::ExitCode;
 
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_explore::{ExploreError, ScheduleSeries, TraceRequest};
 use consensus_bench_gate::gate::instructions::count_work;
 use consensus_bench_gate::gate::run_schedules;
 use consensus_bench_paired::counted_side::WorkloadsError;
 use consensus_bench_paired::forked_runs::run_warmed;
 use consensus_bench_paired::measure_row_block;
-use consensus_bench_paired::request::ChildRequest;
-use consensus_bench_paired::request::HARNESS_VERSION;
+use consensus_bench_paired::request::{ChildRequest, HARNESS_VERSION};
 use consensus_bench_process::child::{VARIABLE, enable_child_requests};
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
 use consensus_bench_process::output::{note, say};
@@ -102,7 +101,7 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
         ChildRequest::Flushes { protocol, settings } => {
             let mut protocol = suite.get(&protocol)?.clone();
             protocol.settings = settings.unwrap_or(protocol.settings);
-            let job = job_of(&protocol, &Plan::named("flushes"), Limits::default());
+            let job = job_of(&protocol, &Scenario::named("flushes"), Limits::default());
             serde_json::to_string(&consensus_bench_run::run::isolated(&*job.protocol, || {
                 count_flushes(&job)
             })?)?

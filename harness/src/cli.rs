@@ -5,7 +5,6 @@ mod calibrate;
 mod compare;
 mod completions;
 mod conformance;
-mod exit_code;
 mod help;
 mod list;
 mod live;
@@ -347,7 +346,7 @@ fn run_command(suite: &Suite, mut command: Subcommands, definition: clap::Comman
         Subcommands::Gate(gate) => gate.run(suite),
         Subcommands::Prove(prove) => prove.run(suite),
         Subcommands::Coverage(coverage) => coverage.run(suite),
-        Subcommands::Profile(profile) => profile.run(suite, crate::named_plans::plans_beside),
+        Subcommands::Profile(profile) => profile.run(suite, crate::named_scenarios::scenarios_beside),
     };
     match catch_unwind(AssertUnwindSafe(|| stoppable(None, run))) {
         Ok(Ok(outcome)) => outcome,

@@ -18,19 +18,41 @@ pub mod bench;
 mod call;
 mod child_requests;
 pub mod cli;
-mod named_plans;
-mod released;
-#[doc(hidden)]
-pub mod session;
+mod named_scenarios;
+pub mod results;
+pub mod scenario;
+mod session;
 
-#[doc(hidden)]
-pub use released::core_modules::{
-    analysis, behaviour, exit, files, histogram_log, hooks, host, interrupt, load, machine, measure, output,
-    place, progress, quantity, run, safety, stats, store, table, threshold, topology,
-};
-#[doc(hidden)]
-pub use released::tool_modules::{
-    advice, calibration, compare, expectation, explore, export, gate, history, import, model, pair, profile,
-    quorum_choice, receipt, report, trial, tune, validate,
-};
-pub use released::{resources, results, scenario, suite};
+/// The allocator that counts heap allocations per commit. A program that installs it gets the heap in its results.
+///
+/// ```
+/// #[global_allocator]
+/// static ALLOCATOR: consensus_bench::resources::CountingAllocator = consensus_bench::resources::CountingAllocator;
+/// # fn main() {}
+/// ```
+///
+/// [`Counting`](resources::Counting) wraps another allocator instead of the system's.
+pub mod resources {
+    pub use consensus_bench_run::resources::{Counting, CountingAllocator};
+}
+
+/// The protocols of a program by name, each with its settings.
+///
+/// ```
+/// use std::sync::Arc;
+///
+/// use consensus_bench::suite::Suite;
+/// # struct MyRaft;
+/// # impl protocol_core::Protocol for MyRaft {
+/// #     fn descriptor(&self) -> protocol_core::Descriptor {
+/// #         protocol_core::Descriptor::new("my-raft", protocol_core::Family::Raft)
+/// #     }
+/// # }
+///
+/// let suite = Suite::of([Arc::new(MyRaft) as _])?;
+/// assert_eq!(suite.get("my-raft@processes")?.protocol.descriptor().name, "my-raft");
+/// # Ok::<(), consensus_bench::suite::SuiteError>(())
+/// ```
+pub mod suite {
+    pub use consensus_bench_run::suite::{Microbenchmark, Primitive, Registration, Suite, SuiteError};
+}

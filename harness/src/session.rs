@@ -14,16 +14,16 @@ mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 pub(crate) use baseline::{COMPARISON_PAGE, check_policy, fails_by_variable};
 use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::write_results;
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::results::{Knob, Manifest, Outcome, SCHEMA_VERSION};
-use consensus_bench_data::row::{Build, Row, Run};
+use consensus_bench_data::results::{
+    Build, Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult,
+};
+use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_data::{machine, topology};
 use consensus_bench_history::{History, Retention};
 use consensus_bench_judge::RuleOverrides;
@@ -35,16 +35,13 @@ use consensus_bench_process::exit::{
     EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations, unless_interrupted,
 };
 use consensus_bench_process::output::{has_failed, note, say};
-use consensus_bench_released::pair::Pair;
-use consensus_bench_released::results::RunResults;
 use consensus_bench_run::admission::Admission;
 use consensus_bench_run::hooks;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::typed_arguments;
 use consensus_bench_run::run::estimate_capacity;
 use consensus_bench_run::settle::scaled_job_of;
-use consensus_bench_run::suite::Registration;
-use consensus_bench_run::suite::Suite;
+use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::{CodePath, protocol_of};
 use consensus_bench_store::{
     NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program, own_features,
@@ -54,20 +51,8 @@ use overview::Overview;
 use pace::WriteThrottle;
 use protocol_core::Descriptor;
 pub(crate) use steps::Agenda;
-use thiserror::Error;
 
 use crate::call::Call;
-
-/// An error that prevents a run from starting.
-#[derive(Debug, Error)]
-pub enum SessionError {
-    /// The baseline to compare with, or the name to save under, is not usable.
-    #[error(transparent)]
-    Baseline(StoreError),
-    /// The run's folder can't be created.
-    #[error(transparent)]
-    Folder(StoreError),
-}
 
 /// The baselines that a run saves or compares with.
 #[derive(Clone, Debug, Default)]
@@ -131,9 +116,7 @@ pub struct Session {
     /// The baseline that is compared in place of this run, which then measures nothing.
     loaded: Option<NamedRuns>,
     preferences: Preferences,
-    results: Run,
-    /// The run as programs read it, which is converted when they ask for it.
-    released: OnceLock<RunResults>,
+    run: RunResults,
     throttle: WriteThrottle,
     /// Whether the results have changed since they were written.
     has_unwritten_rows: bool,
@@ -172,12 +155,12 @@ pub struct Session {
 
 impl Session {
     /// Starts a run called `label`. The baseline to compare with is loaded now, before anything is measured.
-    pub fn start(label: &str, options: SessionOptions) -> Result<Session, SessionError> {
+    pub fn start(label: &str, options: SessionOptions) -> Result<Session, StoreError> {
         let baselines = &options.baselines;
         let machine = machine::describe();
         let store = Store::from_environment(&machine.fingerprint);
         if let Some(name) = &baselines.save {
-            check_name(name).map_err(SessionError::Baseline)?;
+            check_name(name)?;
         }
         let baseline = match baselines.compare.as_deref().map(|name| store.load_baseline(name)) {
             None => None,
@@ -186,9 +169,9 @@ impl Session {
                 note!("nothing is compared: {error}");
                 None
             }
-            Some(Err(error)) => return Err(SessionError::Baseline(error)),
+            Some(Err(error)) => return Err(error),
         };
-        let results = Run {
+        let run = RunResults {
             schema_version: SCHEMA_VERSION,
             run_id: String::new(),
             started_unix_s: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs()),
@@ -201,7 +184,7 @@ impl Session {
                 client_placement: "with the leader: latency holds no hop between client and replica".into(),
                 topologies: BTreeMap::new(),
             },
-            rows: Vec::new(),
+            results: Vec::new(),
             analysis: None,
             refused: Vec::new(),
             build: Some(Build::of_this_program()),
@@ -217,8 +200,7 @@ impl Session {
             baseline,
             loaded: None,
             preferences: Preferences::default(),
-            results,
-            released: OnceLock::new(),
+            run,
             throttle: WriteThrottle::start(),
             has_unwritten_rows: false,
             descriptors: BTreeMap::new(),
@@ -258,28 +240,9 @@ impl Session {
         Session { preferences, ..self }
     }
 
-    /// Runs the pairs in order until the run is stopped. A pair that fails does not stop the others.
-    pub fn run_all(&mut self, pairs: &[Pair]) {
-        for pair in pairs {
-            if self.is_over() {
-                break;
-            }
-            self.run(&pair.id(), pair);
-        }
-    }
-
     /// Returns whether the run was interrupted or stopped by a hook.
     pub fn is_over(&self) -> bool {
         self.stopped || interrupt::requested()
-    }
-
-    /// Runs one pair, and immediately records its result in the history. The results so far are also written to disk,
-    /// unless writing would take too large a share of the run's time. If the pair can't run, a one-line refusal is
-    /// printed and there is no result.
-    pub fn run(&mut self, id: &str, pair: &Pair) {
-        let admission = Admission::of([(id.into(), pair.into())], &self.store.home);
-        self.record_refusals(&admission);
-        admission.admitted.iter().for_each(|(id, job)| self.run_job(id, job));
     }
 
     /// Prints and records the refused jobs. A job that is too large for this machine fails the run, because its numbers
@@ -289,19 +252,20 @@ impl Session {
             admission.admitted.iter().filter_map(|(_, job)| job.unused_limit_note()).collect();
         unused.iter().for_each(|line| note!("{}", printable(line)));
         admission.refusals().iter().for_each(|line| note!("{}", printable(line)));
-        self.run_mut().refused.extend(admission.refused.iter().cloned());
+        self.run.refused.extend(admission.refused.iter().cloned());
         if admission.exceeds_machine {
             self.exit_code = self.exit_code.max(EXIT_USAGE);
         }
     }
 
     /// Creates a job whose load is scaled to suit its protocol, or is the load that the baseline used.
-    pub(crate) fn scaled_job(&self, protocol: &Registration, plan: &Plan) -> Job {
-        let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.rows);
-        let mut earlier = rows.filter(|row| row.protocol == protocol.name && row.plan.name == plan.name);
+    pub(crate) fn scaled_job(&self, protocol: &Registration, scenario: &Scenario) -> Job {
+        let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.results);
+        let mut earlier =
+            rows.filter(|row| row.protocol == protocol.name && row.scenario.name == scenario.name);
         // A cluster that fails its probe fails again in the run, which reports the reason.
         let estimate = |job: &Job, enough_per_s| estimate_capacity(job, enough_per_s, &self.store.home).ok();
-        scaled_job_of(protocol, plan, earlier.next_back().map(|row| &row.plan), estimate)
+        scaled_job_of(protocol, scenario, earlier.next_back().map(|row| &row.scenario), estimate)
     }
 
     pub(crate) fn steps(&self) -> &Steps {
@@ -333,21 +297,21 @@ impl Session {
     }
 
     /// Puts a row that has ended at `index` of the results, and stores it, so that it outlasts a kill.
-    fn keep_row(&mut self, index: usize, id: &str, folder: &RunFolder, mut row: Row) {
+    fn keep_row(&mut self, index: usize, id: &str, folder: &RunFolder, mut row: ScenarioResult) {
         row.features = own_features();
         // With doubled knobs, the history gets the row once it has their marks.
         if self.knobs.is_empty() {
             self.add_to_history(id, &row);
         }
-        self.run_mut().rows.insert(index, row);
+        self.run.results.insert(index, row);
         self.has_unwritten_rows = true;
         self.write_if_due(id, folder);
     }
 
     /// Doubles the knobs of the row at `index`, reports its failures, and runs its job's post hooks.
     fn conclude_row(&mut self, index: usize, id: &str, job: &Job, folder: &RunFolder) {
-        if let Some(path) = CodePath::named(&job.plan.name)
-            .filter(|_| job.plan.work == Work::Path && job.variant.is_empty() && self.shows_rows())
+        if let Some(path) = CodePath::named(&job.scenario.name)
+            .filter(|_| job.scenario.work == Work::Path && job.variant.is_empty() && self.shows_rows())
         {
             self.want_growth(path, &protocol_of(job));
         }
@@ -355,7 +319,7 @@ impl Session {
         if !self.knobs.is_empty() {
             self.run_doubled(id, job, folder, &mut row);
             self.add_to_history(id, &row);
-            self.run_mut().rows[index] = row.clone();
+            self.run.results[index] = row.clone();
             self.has_unwritten_rows = true;
             self.write_if_due(id, folder);
         }
@@ -372,7 +336,7 @@ impl Session {
         }
         self.descriptors.insert(job.name.clone(), job.protocol.descriptor());
         // Hooks are given the path of the results.
-        if self.has_unwritten_rows && !job.plan.hooks.post.is_empty() {
+        if self.has_unwritten_rows && !job.scenario.hooks.post.is_empty() {
             self.write(id, folder);
         }
         if let Err(error) =
@@ -385,18 +349,18 @@ impl Session {
     /// Copies custom topologies into the run's manifest, because their files may change or may be missing on other
     /// machines.
     fn record_topologies(&mut self, job: &Job) {
-        for name in job.plan.work.topologies() {
+        for name in job.scenario.work.topologies() {
             // An unreadable topology fails its job, which reports the error.
             if topology::built_in(name).is_err()
                 && let Ok(read) = topology::resolve(name)
             {
-                self.run_mut().manifest.topologies.insert(name.into(), read);
+                self.run.manifest.topologies.insert(name.into(), read);
             }
         }
     }
 
     /// Adds a row to the history. If the history can't be written, the run fails but keeps its other outputs.
-    fn add_to_history(&mut self, id: &str, row: &Row) {
+    fn add_to_history(&mut self, id: &str, row: &ScenarioResult) {
         let Some(retention) = self.options.history.clone() else { return };
         if self.history.is_none() {
             match History::open(&self.store.history_path()) {
@@ -408,7 +372,7 @@ impl Session {
                 }
             }
         }
-        let recorded = self.history.as_mut().map(|history| history.record(&self.results, row, &retention));
+        let recorded = self.history.as_mut().map(|history| history.record(&self.run, row, &retention));
         if let Some(Err(error)) = recorded {
             self.failed(id, &format!("history: {error}"));
         }
@@ -420,32 +384,22 @@ impl Session {
         self.exit_code = self.exit_code.max(EXIT_TOOL);
     }
 
-    /// Returns the results so far.
-    pub fn results(&self) -> &RunResults {
-        self.released.get_or_init(|| self.results.clone().into())
-    }
-
     /// Returns the rows so far.
-    pub(crate) fn rows(&self) -> &[Row] {
-        &self.results.rows
+    pub(crate) fn rows(&self) -> &[ScenarioResult] {
+        &self.run.results
     }
 
     /// Returns the run so far.
-    pub(crate) fn current_run(&self) -> &Run {
-        &self.results
-    }
-
-    fn run_mut(&mut self) -> &mut Run {
-        self.released.take();
-        &mut self.results
+    pub(crate) fn current_run(&self) -> &RunResults {
+        &self.run
     }
 
     /// Ends the run: writes the final results, prints the tables and handles the baselines. Returns the exit code.
     pub fn finish(mut self) -> u8 {
         let mut reported = None;
         if let Some(folder) = self.folder.clone() {
-            self.results.complete = !self.is_over();
-            self.results.analysis = Some(analysis_of(self.rows()));
+            self.run.complete = !self.is_over();
+            self.run.analysis = Some(analysis_of(self.rows()));
             self.write("results", &folder);
             if self.details || self.shows_rows() {
                 self.show(&folder);
@@ -479,7 +433,7 @@ impl Session {
                 folder
             }
         };
-        self.run_mut().run_id.clone_from(&folder.id);
+        self.run.run_id.clone_from(&folder.id);
         self.folder = Some(folder.clone());
         Ok(folder)
     }
@@ -493,7 +447,7 @@ impl Session {
     fn write(&mut self, id: &str, folder: &RunFolder) {
         self.has_unwritten_rows = false;
         let begin = Instant::now();
-        if let Err(error) = write_results(&folder.results_path(), &self.results) {
+        if let Err(error) = write_results(&folder.results_path(), &self.run) {
             self.failed(id, &error.to_string());
         }
         self.throttle.record_write(begin);

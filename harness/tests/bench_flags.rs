@@ -57,7 +57,7 @@ impl Workspace {
         program.args(arguments.split(' ')).current_dir(&self.0).env_clear();
         program.env("CONSENSUS_BENCH_HOME", self.path("home")).env("CRITERION_HOME", self.path("criterion"));
         let fails = if self.path(LENIENT).exists() { "0" } else { "1" };
-        program.env(bench::FILE_VARIABLE, "s.toml").env("CONSENSUS_BENCH_FAIL_ON_REGRESSION", fails);
+        program.env("CONSENSUS_BENCH_SCENARIOS", "s.toml").env("CONSENSUS_BENCH_FAIL_ON_REGRESSION", fails);
         let output = program.output().unwrap();
         let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(code.is_none() || output.status.code() == code, "{arguments}: {}:\n{printed}", output.status);

@@ -10,7 +10,9 @@ use std::process::{ExitCode, Stdio};
 use std::sync::Arc;
 
 use consensus_bench::suite::Suite;
-use consensus_bench::{bench, cli, files, interrupt};
+use consensus_bench::{bench, cli};
+use consensus_bench_data::files::SAMPLE;
+use consensus_bench_load::interrupt;
 
 include!("../../protocols/consensus-bench-protocol/example.rs");
 
@@ -186,7 +188,7 @@ fn call(arguments: &str, trouble: Trouble) -> (Option<i32>, String) {
         ("s.toml", SCENARIOS.as_bytes()),
         ("one.schedule", schedule.as_bytes()),
         ("restart.schedule", format!("{schedule}{RESTART}").as_bytes()),
-        ("results.json", files::SAMPLE),
+        ("results.json", SAMPLE),
         ("stale.edn", include_bytes!("it/imports/stale.edn")),
     ] {
         fs::write(path(name), content).unwrap();
@@ -194,7 +196,7 @@ fn call(arguments: &str, trouble: Trouble) -> (Option<i32>, String) {
     let mut program = std::process::Command::new(std::env::current_exe().unwrap());
     program.args(arguments.split(' ')).current_dir(&folder).env_clear();
     program.env("CONSENSUS_BENCH_HOME", path("home")).env("CRITERION_HOME", path("criterion"));
-    program.env(bench::FILE_VARIABLE, path("s.toml")).env("PATH", std::env::var_os("PATH").unwrap());
+    program.env("CONSENSUS_BENCH_SCENARIOS", path("s.toml")).env("PATH", std::env::var_os("PATH").unwrap());
     let full = || File::create(FULL).unwrap();
     let closed = || Stdio::from(std::io::pipe().unwrap().1);
     match trouble {
@@ -422,7 +424,7 @@ fn main() -> ExitCode {
         let suite =
             Suite::of([Arc::new(PrimaryBackup) as Arc<dyn Protocol>].into_iter().chain(flawed)).unwrap();
         let is_bench = std::env::args().any(|argument| argument == "--bench");
-        return if is_bench { bench::commit(&suite) } else { cli::main(&suite) };
+        return if is_bench { bench::commit_of(&[], &suite) } else { cli::main(&suite) };
     }
     if !skip::is_selected("exit_codes") {
         return ExitCode::SUCCESS;

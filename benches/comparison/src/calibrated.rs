@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use consensus_bench::files::write_atomically;
+use consensus_bench_data::files::write_atomically;
 use serde_json::Value;
 
 use crate::cargo::cargo;

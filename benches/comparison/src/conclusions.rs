@@ -1,7 +1,7 @@
 //! The sentences that follow from the first table. They are derived from its numbers, so that a new measurement can't
 //! contradict them.
 
-use consensus_bench::results::Number;
+use consensus_bench_data::results::Number;
 
 use crate::measured::System;
 use crate::on_disk::{OUTAGES, RATE, WITH_FEWER};
@@ -77,7 +77,8 @@ fn of_other_guarantees(groups: &[Vec<&System>]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench::results::Metric;
+    use consensus_bench_data::metric::THROUGHPUT_PER_S;
+    use consensus_bench_data::results::Metric;
 
     use super::*;
 
@@ -85,7 +86,7 @@ mod tests {
     fn a_library_leads_only_beyond_the_margin_and_the_ranges_and_also_with_fewer_clients() {
         let rate = |per_s: f64, share: f64| {
             let bounds = Some((per_s * (1.0 - share), per_s * (1.0 + share)));
-            Number::of(&Metric::measured("throughput_per_s", per_s, bounds, 5))
+            Number::of(&Metric::measured(THROUGHPUT_PER_S, per_s, bounds, 5))
         };
         let against_slow = |many: f64, fewer: f64, share: f64| {
             let slow = ("slow", rate(100.0, share), rate(100.0, share));

@@ -1,9 +1,9 @@
 //! The content of the comparison, section by section. Measured results come first, and simulated ones say so in their
 //! heading.
 
-use consensus_bench::receipt::Receipt;
-use consensus_bench::table::Table;
+use consensus_bench_exchange::receipt::Receipt;
 use consensus_bench_report::report::charts::chart::{Axis, ChartData, ChartForm, ChartSeries, Scale, Style};
+use consensus_bench_table::Table;
 
 use crate::document::Block::{self, Folded, Heading, List, Markdown, Method, Picture, Sources, Text};
 use crate::measured::Measured;

@@ -1,7 +1,7 @@
 //! The pieces of the comparison as Markdown, and the HTML page that is made from it.
 
-use consensus_bench::table::{Table, markdown_text};
 use consensus_bench_report::report::charts::ChartData;
+use consensus_bench_table::{Table, markdown_text};
 use pulldown_cmark::{Options, Parser};
 
 use crate::parts::Part;

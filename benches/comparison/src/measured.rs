@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
-use consensus_bench::files::read_results;
-use consensus_bench::results::ScenarioResult;
-use consensus_bench::table::missing_numbers;
+use consensus_bench_data::files::read_results;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_table::missing_numbers;
 use serde_json::Value;
 
 use crate::parts::{PARTS, Part};

@@ -1,7 +1,7 @@
 //! The comparison's first table: libraries and servers with sockets and a log on disk.
 
-use consensus_bench::results::{Number, NumberKind, ScenarioResult, guarantee_in_words};
-use consensus_bench::table::{Table, election_time_out, missing_numbers};
+use consensus_bench_data::results::{Number, NumberKind, ScenarioResult, guarantee_in_words};
+use consensus_bench_table::{Table, election_time_out, missing_numbers};
 
 use crate::measured::{System, withheld};
 use crate::tables::NOTHING;

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use consensus_bench::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
-use consensus_bench::files::write_atomically;
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 
 use crate::calibrated::scenarios_for;
 use crate::cargo::cargo;

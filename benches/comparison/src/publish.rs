@@ -4,8 +4,8 @@ use std::fs::read_to_string;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use consensus_bench::files::write_atomically;
-use consensus_bench::receipt::Receipt;
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_exchange::receipt::Receipt;
 use consensus_bench_report::report::charts::svg;
 
 use crate::content::{SECTIONS, about};
@@ -60,8 +60,9 @@ fn write(path: &Path, text: &str) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench::files::{SAMPLE, read_results, write_results};
-    use consensus_bench::results::Metric;
+    use consensus_bench_data::files::{SAMPLE, read_results, write_results};
+    use consensus_bench_data::metric::{FEWER_CLIENTS_PER_S, THROUGHPUT_PER_S};
+    use consensus_bench_data::results::Metric;
 
     use super::*;
 
@@ -128,8 +129,8 @@ mod tests {
             run.results.truncate(rates.len());
             for (row, &(_, per_s)) in run.results.iter_mut().zip(rates) {
                 row.scenario.name = "work".into();
-                row.metrics = ["throughput_per_s", "fewer_clients_per_s"]
-                    .map(|name| Metric::measured(name, per_s, None, 1))
+                row.metrics = [THROUGHPUT_PER_S, FEWER_CLIENTS_PER_S]
+                    .map(|key| Metric::measured(key, per_s, None, 1))
                     .into();
             }
             write_results(&path, &run).unwrap();

@@ -1,8 +1,9 @@
 //! The table of the highest rates on simulated machines, each with the resource that limits it.
 
-use consensus_bench::quantity::count;
-use consensus_bench::results::{ExactCell, FOLLOWS_MARK, ScenarioResult};
-use consensus_bench::table::Table;
+use consensus_bench_data::metric::{THROUGHPUT_PER_S, part_of};
+use consensus_bench_data::quantity::count;
+use consensus_bench_data::results::{ExactCell, FOLLOWS_MARK, ScenarioResult};
+use consensus_bench_table::Table;
 
 use crate::calibrated::FIT;
 use crate::tables::NOTHING;
@@ -29,7 +30,7 @@ fn limiting_resources(share_of: impl Fn(&str) -> Option<f64>) -> &'static str {
 }
 
 fn format_rate(row: &ScenarioResult, cell: &ExactCell) -> Option<String> {
-    let rate = row.number(&format!("{}_throughput_per_s", row.prefix_of(cell)))?;
+    let rate = row.number(THROUGHPUT_PER_S.at(part_of(row, cell)))?;
     if !rate.follows.is_empty() {
         return Some(FOLLOWS_MARK.into());
     }

@@ -1,12 +1,14 @@
 //! Tables, and the points of charts. They omit numbers that depend on one of the benchmark's knobs.
 
-use consensus_bench::quantity::count;
-use consensus_bench::results::{
+use consensus_bench_data::metric::part_of;
+use consensus_bench_data::quantity::count;
+use consensus_bench_data::results::{
     ExactCell, FOLLOWS_MARK, Metric, NO_OP, Number, ScenarioResult, guarantee_in_words, verdict_of,
 };
-use consensus_bench::scenario::StorageConfig;
-use consensus_bench::table::{Table, election_time_out, sheet_of_rows};
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_report::report::charts::chart::ChartPoint;
+use consensus_bench_table::{Table, election_time_out};
+use consensus_bench_table::{filled, sheet_for_topic};
 
 use crate::measured::{Measured, withheld};
 use crate::versions::with_version;
@@ -111,14 +113,14 @@ pub fn verdicts(rows: &[&ScenarioResult]) -> Table {
 /// Returns the table and the legend of a part with a built-in series, as reports show them.
 pub fn sheet(measured: &Measured, part: &str) -> Option<(Table, String)> {
     let rows = measured.rows(part);
-    let sheet = sheet_of_rows(&rows)?;
-    let (heads, lines) = sheet.fill(&rows);
+    let sheet = sheet_for_topic(rows.first()?.topic())?;
+    let (heads, lines) = filled(sheet, &rows);
     let published = |cell: String| if cell.contains(FOLLOWS_MARK) { FOLLOWS_MARK.into() } else { cell };
-    let rows = lines.into_iter().map(|line| {
-        let names = [line.name.replace('_', " "), line.result.protocol.clone()];
+    let lines = lines.into_iter().map(|line| {
+        let names = [line.name.replace('_', " "), rows[line.row].protocol.clone()];
         names.into_iter().chain(line.cells.into_iter().map(published)).collect::<Vec<_>>()
     });
-    Some((Table::new(&heads).with_rows(rows), sheet.legend.replace('\n', " ")))
+    Some((Table::new(&heads).with_rows(lines), sheet.legend.replace('\n', " ")))
 }
 
 /// Returns the cells with one client, from the smallest cluster to the largest.
@@ -128,7 +130,9 @@ fn single_client_cells(row: &ScenarioResult) -> impl Iterator<Item = &ExactCell>
 
 /// Returns a count of one cell, or `None` if it depends on a knob.
 fn stable_metric<'a>(row: &ScenarioResult, cell: &'a ExactCell, name: &str) -> Option<&'a Metric> {
-    cell.metric(name).filter(|_| !row.follows_a_knob(&format!("{}_{name}", row.prefix_of(cell))))
+    cell.metric(name).filter(|metric| {
+        row.number(metric.key.at(part_of(row, cell))).is_none_or(|number| number.follows.is_empty())
+    })
 }
 
 /// Returns the table of messages per commit, and per read in each read mode.
@@ -164,8 +168,8 @@ pub fn by_size(row: &ScenarioResult, name: &str) -> Vec<ChartPoint> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench::files::SAMPLE;
-    use consensus_bench::results::{Knob, RunResults};
+    use consensus_bench_data::files::SAMPLE;
+    use consensus_bench_data::results::{Knob, RunResults};
 
     use super::*;
 
@@ -175,7 +179,8 @@ mod tests {
         let number = row.number("response_ns_p50").unwrap();
         assert!(format_number(&row, "response_ns_p50").starts_with(&number.value_text()));
         assert_eq!(median(&row, 0).unwrap().x, number.metric.value);
-        row.metrics.push(Metric { name: Knob::Timeout.name_of("response_ns_p50"), ..number.metric });
+        row.metrics
+            .push(Metric { key: number.metric.key.with_doubled(Some(Knob::Timeout)), ..number.metric });
         assert_eq!(format_number(&row, "response_ns_p50"), "‡\nit follows the client's time-out");
         assert!(median(&row, 0).is_none());
     }

@@ -5,9 +5,9 @@ mod redb_store;
 
 use std::sync::Arc;
 
-use consensus_bench::output::use_command;
 use consensus_bench::resources::CountingAllocator;
 use consensus_bench::suite::Suite;
+use consensus_bench_process::output::use_command;
 use protocol_core::{OnStore, Protocol};
 use protocol_raft_rs::RaftRs;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus_bench::safety::{Claims, Registers, check};
+use consensus_bench_run::safety::{Claims, Registers, check};
 use protocol_core::{
     Answered, CommandId, CommandSource, IdSet, LaunchError, Protocol, Settings, Simulation, SimulationSpec,
     Time,

@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench::load::{Book, Ended, Recorder, Schedule};
-use consensus_bench::scenario::Arrivals;
+use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_load::ledger::RequestEnd;
+use consensus_bench_load::load::{ArrivalSchedule, Recorder, RequestTracker};
 use protocol_core::{
     Answers, Command, CommandId, Committed, LaunchError, Phases, Simulation, SimulationSpec, Slot, Time, Wire,
 };
@@ -46,7 +47,7 @@ impl Routine for RecordSamples {
         for _ in 0..CALLS {
             // Vary the latency pseudo-randomly, as in the bench target `generator`.
             latency = latency.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let end = Ended::answered(0, (latency >> 44) + 256);
+            let end = RequestEnd::answered(0, (latency >> 44) + 256);
             self.recorder.requests.end(&end);
             self.recorder.record_service(&end, latency & 0xFF, Some(&PHASES));
         }
@@ -60,12 +61,12 @@ impl Routine for RecordSamples {
 
 /// The routine that registers requests in the `Book` and answers them at once. The `Book` reads the real clock.
 struct AnswerRequests {
-    book: Book,
+    book: RequestTracker,
 }
 
 impl AnswerRequests {
     fn start() -> Self {
-        let book = Book::new(Instant::now(), NO_TIMEOUT, CLIENTS);
+        let book = RequestTracker::new(Instant::now(), NO_TIMEOUT, CLIENTS);
         book.begin_window(book.new_recorder());
         AnswerRequests { book }
     }
@@ -88,13 +89,13 @@ impl Routine for AnswerRequests {
 }
 
 /// Returns a schedule of about [`CALLS`] requests within one second.
-fn poisson_schedule() -> Schedule {
-    Schedule::new(Arrivals::Poisson, CALLS as f64, 1.0, 1)
+fn poisson_schedule() -> ArrivalSchedule {
+    ArrivalSchedule::new(Arrivals::Poisson, CALLS as f64, 1.0, 1)
 }
 
 /// The routine that draws the arrival times of a Poisson process.
 struct DrawArrivals {
-    due: Schedule,
+    due: ArrivalSchedule,
     last: u64,
 }
 

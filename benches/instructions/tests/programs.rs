@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 
-use consensus_bench::gate::instructions::Counted;
+use consensus_bench_gate::gate::instructions::WorkloadCounts;
 use consensus_bench_instructions::names;
 
 #[test]
@@ -21,7 +21,7 @@ fn the_report_has_every_workload_and_is_the_same_each_time() {
     let report = || {
         let output = Command::new(env!("CARGO_BIN_EXE_instruction-workloads")).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        serde_json::from_slice::<BTreeMap<String, Counted>>(&output.stdout).unwrap()
+        serde_json::from_slice::<BTreeMap<String, WorkloadCounts>>(&output.stdout).unwrap()
     };
     let found = report();
     let mut expected: Vec<&str> = names().into_iter().map(|(name, _)| name).collect();

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use consensus_bench::bench::BenchArgs;
-use consensus_bench::exit::{EXIT_OK, EXIT_TOOL, final_code};
-use consensus_bench::output::say;
 use consensus_bench::suite::{Registration, Suite};
+use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, final_code};
+use consensus_bench_process::output::say;
 use protocol_core::{Command, CommandId, Order};
 pub use protocol_live::acknowledgement::{Seen, observe};
 use protocol_live::direct::{COMMANDS, COMMANDS_OF_TRIAL, NODES, PAYLOAD};

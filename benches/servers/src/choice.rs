@@ -11,7 +11,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Parser;
-use consensus_bench::place::{ARGUMENTS, PROGRAMS, start_again, typed_arguments};
+use consensus_bench_run::place::{ARGUMENTS, PROGRAMS, start_again, typed_arguments};
 use protocol_live::{Access, Running, endpoints};
 
 /// The flags that take NAME=VALUE, each with the prefix of its environment variable. NAME follows in upper case.

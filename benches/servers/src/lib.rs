@@ -10,10 +10,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use consensus_bench::bench::scenarios_of;
-use consensus_bench::output::use_command;
 use consensus_bench::resources::CountingAllocator;
-use consensus_bench::scenario::use_profile;
 use consensus_bench::suite::{Registration, Suite, SuiteError};
+use consensus_bench_data::scenario::use_profile;
+use consensus_bench_process::output::use_command;
 use protocol_core::Order;
 use protocol_live::{ENDS_IN_ORDER, Server, Service};
 

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use anyhow::Context;
 use consensus_bench::bench::BenchArgs;
-use consensus_bench::exit::{EXIT_OK, final_code};
-use consensus_bench::load::ClosedLoop;
-use consensus_bench::output::say;
-use consensus_bench::stats::median;
+use consensus_bench_load::load::ClosedLoop;
 use consensus_bench_owned::Temporary;
+use consensus_bench_process::exit::{EXIT_OK, final_code};
+use consensus_bench_process::output::say;
+use consensus_bench_stats::median;
 use protocol_core::{Cluster, LaunchSpec, NetworkSpec, Protocol, StorageSpec};
 use protocol_live::{CONNECTIONS, Finished, Server, run_to_end};
 

@@ -4,11 +4,11 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use consensus_bench::bench::BenchArgs;
-use consensus_bench::exit::{EXIT_OK, final_code};
-use consensus_bench::output::say;
-use consensus_bench::stats::median;
 use consensus_bench::suite::Suite;
 use consensus_bench_owned::Temporary;
+use consensus_bench_process::exit::{EXIT_OK, final_code};
+use consensus_bench_process::output::say;
+use consensus_bench_stats::median;
 use protocol_core::{Command, CommandId, Protocol, submit_and_wait};
 use protocol_live::PROXY;
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use consensus_bench::results::Outcome;
-use consensus_bench::run::Limits;
 use consensus_bench::suite::Suite;
-use consensus_bench_data::plan::Plans;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::scenario::Scenarios;
+use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use protocol_core::{
     Cluster, Descriptor, LaunchError, LaunchSpec, Protocol, Quorums, Settings, Simulation, SimulationSpec,
@@ -84,7 +84,7 @@ fn library_is_held_to_its_own_quorum_in_either_clock() {
     ] {
         let protocol = consensus_bench_suite::suite().get(name).unwrap().protocol.clone();
         let suite = Suite::of([Arc::new(PromisesAll(protocol)) as Arc<_>]).unwrap();
-        let plan = Plans::parse("s.toml", &scenario(clock, kind, "follower_1")).unwrap().all.remove(0);
+        let plan = Scenarios::parse("s.toml", &scenario(clock, kind, "follower_1")).unwrap().all.remove(0);
         let row =
             job_of(&suite.all()[0], &plan, Limits::default()).run(Place::new().path(), &Default::default());
         let said = row.safety.violations.join("\n");

@@ -2,19 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench::progress::Progress;
-use consensus_bench_data::plan::{Clock, Plan, Plans, Work, groups_in};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::results::groups_in;
+use consensus_bench_data::scenario::{Clock, Scenario, Scenarios, Work};
+use consensus_bench_load::progress::Progress;
 use consensus_bench_report::report::brief::brief_tables;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::shorten::for_test;
 
-/// Returns a plan that takes little time, but keeps its faults, topologies and several sizes. Faults run in virtual
+/// Returns a scenario that takes little time, but keeps its faults, topologies and several sizes. Faults run in virtual
 /// time, whose rows have the same tables.
-fn shortened(plan: &Plan) -> Plan {
-    let mut short = for_test(plan);
-    match (&mut short.work, &plan.work) {
+fn shortened(scenario: &Scenario) -> Scenario {
+    let mut short = for_test(scenario);
+    match (&mut short.work, &scenario.work) {
         (Work::Events { load, faults, .. }, Work::Events { faults: all, .. }) => {
             if all.iter().all(|event| event.procedure().is_none()) {
                 faults.clone_from(all);
@@ -36,12 +37,12 @@ fn shortened(plan: &Plan) -> Plan {
 }
 
 /// Returns the texts that a line of a table must have for each case that a row measured.
-fn measured_cases(row: &Row) -> Vec<Vec<String>> {
+fn measured_cases(row: &ScenarioResult) -> Vec<Vec<String>> {
     let faults = row.faults.iter().filter(|fault| fault.not_measured.is_none());
     let faults = faults.map(|fault| vec![fault.fault.replace('_', " ")]);
     let loops = row.scalability.iter().flat_map(|found| &found.cells);
     let loops = loops.map(|cell| vec![cell.replicas.to_string(), cell.clients.to_string()]);
-    let topologies = row.plan.work.topologies().len();
+    let topologies = row.scenario.work.topologies().len();
     let cells = row.exact.iter().flat_map(|exact| &exact.cells).filter(|cell| cell.clients > 0).map(|cell| {
         let topology = (topologies > 1).then(|| cell.topology.clone());
         topology.into_iter().chain([cell.replicas.to_string(), cell.clients.to_string()]).collect()
@@ -68,22 +69,24 @@ fn has_line(printed: &str, case: &[String]) -> bool {
 #[test]
 fn every_built_in_scenario_prints_each_fault_size_and_setting() {
     let suite = consensus_bench_suite::suite();
-    let presets = ["quick", "full", "servers", "calibrated"].map(|name| Plans::of_profile(name).unwrap());
+    let presets = ["quick", "full", "servers", "calibrated"].map(|name| Scenarios::of_profile(name).unwrap());
     let mut names = BTreeSet::new();
     let mut cases = 0;
-    for plan in presets.iter().flat_map(|preset| &preset.all).filter(|plan| names.insert(&plan.name)) {
-        let is_byzantine = plan.work.events().any(|event| event.behaviour().is_some());
+    for scenario in
+        presets.iter().flat_map(|preset| &preset.all).filter(|scenario| names.insert(&scenario.name))
+    {
+        let is_byzantine = scenario.work.events().any(|event| event.behaviour().is_some());
         let protocol = suite.get(if is_byzantine { "pbft" } else { "raft-rs" }).unwrap();
-        let job = job_of(protocol, &shortened(plan), Limits::default());
+        let job = job_of(protocol, &shortened(scenario), Limits::default());
         let row = job.run(tempfile::tempdir().unwrap().path(), &Progress::default());
         let rows = [20.0, 40.0]
-            .map(|value| Row { settings: [("heartbeat_ms".into(), value)].into(), ..row.clone() });
+            .map(|value| ScenarioResult { settings: [("heartbeat_ms".into(), value)].into(), ..row.clone() });
         let printed = brief_tables(&rows);
         for case in measured_cases(&row) {
             assert!(has_line(&printed, &case), "{case:?} is in no line of\n{printed}");
             cases += 1;
         }
-        for size in row.plan.episodes().iter().map(|episode| episode.members) {
+        for size in row.scenario.episodes().iter().map(|episode| episode.members) {
             assert!(printed.contains(&format!("{size} replicas")), "{size}: {printed}");
         }
         let tables: String = printed.lines().filter(|line| line.starts_with(' ')).collect();

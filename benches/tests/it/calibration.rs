@@ -34,7 +34,7 @@ impl Workspace {
 
     /// Returns the default path of this machine's costs.
     fn costs(&self) -> PathBuf {
-        let fingerprint = consensus_bench::machine::describe().fingerprint;
+        let fingerprint = consensus_bench_data::machine::describe().fingerprint;
         self.path().join("baselines").join(fingerprint).join("costs.json")
     }
 
@@ -235,7 +235,7 @@ fn calibrate_replaces_truncated_files_but_not_foreign_ones() {
     assert_eq!(names, ["raft-rs", "dynamo"]);
 
     // A file that cannot be regenerated is refused and left unchanged.
-    let here = consensus_bench::machine::describe().fingerprint;
+    let here = consensus_bench_data::machine::describe().fingerprint;
     let elsewhere = place.path().join("elsewhere.json");
     for (text, words) in [
         (good.replace(&here, "000000000000"), "measured on another machine (000000000000)"),
@@ -257,7 +257,7 @@ fn noise_of_an_earlier_version_is_replaced() {
     std::fs::create_dir_all(place.path().join("ci")).unwrap();
     let policy = "[paired]\nblock_ms = 1\nscreen_pairs = 5\nconfirm_pairs = 10\n";
     std::fs::write(place.path().join("ci/policy.toml"), policy).unwrap();
-    let here = consensus_bench::machine::describe().fingerprint;
+    let here = consensus_bench_data::machine::describe().fingerprint;
     let old = serde_json::json!({
         "schema_version": 1, "fingerprint": here, "measured_unix_s": 1, "block_ms": 150.0, "screen_pairs": 10,
         "confirm_pairs": 24, "tolerance": 0.05, "benches": {},

@@ -1,6 +1,6 @@
 //! Tests clusters on simulated machines, with rate-limited network cards, clients in regions, and cores.
 
-use consensus_bench::results::ExactCell;
+use consensus_bench_data::results::ExactCell;
 
 use crate::place::Place;
 use crate::plans::rows;
@@ -130,7 +130,10 @@ fn summary_shows_loaded_rate_over_ten_rounds_of_its_clients() {
     let loaded = value(&cells(&place, "pbft")[1].1, "throughput_per_s");
     let said = place.says("run --file s.toml --protocol raft-rs,pbft");
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains(&format!("pbft 4 32 {}/s", consensus_bench::quantity::count(loaded))), "{said}");
+    assert!(
+        said.contains(&format!("pbft 4 32 {}/s", consensus_bench_data::quantity::count(loaded))),
+        "{said}"
+    );
     let found = place.json("run --file s.toml --protocol pbft --format json");
     assert_eq!(found["results"][0]["exact"]["cells"][1]["commits"], 320);
 }
@@ -228,8 +231,9 @@ fn each_rate_names_the_resource_that_limits_it() {
             format!("replicas = [3], {load}, warm_up_commits = 128, commits = 640, costs = {{ {costs} }}");
         let place = exact_with(keys, &format!("card_bytes_per_s = {card}"), &measure);
         let cell = cells(&place, "raft-rs").pop().unwrap().1;
-        let shares = cell.metrics.iter().filter(|one| one.name.starts_with("busiest_") && one.unit == "1");
-        let found: Vec<_> = shares.filter(|one| one.value >= 0.9).map(|one| one.name.as_str()).collect();
+        let shares =
+            cell.metrics.iter().filter(|one| one.key.name().starts_with("busiest_") && one.unit == "1");
+        let found: Vec<_> = shares.filter(|one| one.value >= 0.9).map(|one| one.key.name()).collect();
         assert_eq!(found.concat(), full, "{measure}");
         let said = place.says("run --file s.toml --protocol raft-rs --verbose");
         assert!(said.lines().any(|line| line.trim_end().ends_with(limit)), "{limit}: {said}");
@@ -254,7 +258,7 @@ fn the_model_predicts_each_deployment_on_its_own_machines() {
         assert!(predicted["place"].as_str().unwrap().contains("a network card of"), "{predicted}");
         assert_eq!(found["model"]["deployments"][index]["card_bytes_per_s"], card);
     }
-    let stored = consensus_bench::model::file::read(&place.home().join("models/raft-rs.json")).unwrap();
+    let stored = consensus_bench_model::model::file::read(&place.home().join("models/raft-rs.json")).unwrap();
     assert_eq!(stored.places.len(), 2);
 }
 

@@ -4,11 +4,13 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use consensus_bench::compare::{ExactValues, compare_exact};
-use consensus_bench::progress::Progress;
-use consensus_bench::results::{Outcome, ScenarioResult};
-use consensus_bench::run::Limits;
-use consensus_bench::scenario::{self, Measure};
+use consensus_bench_compare::{ExactValues, compare_exact};
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Scenarios;
+use consensus_bench_data::scenario::Work;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::run::Limits;
 
 use crate::place::{Place, text};
 
@@ -18,18 +20,18 @@ const ONE: &str = "raft-rs";
 
 /// The results, measured once for all tests and checked to be safe and complete.
 pub static RESULTS: LazyLock<Vec<ScenarioResult>> = LazyLock::new(|| {
-    let all = scenario::profile("quick").unwrap();
-    let chosen = |name: &str| scenario::find(&all, name).unwrap().clone();
+    let all = Scenarios::of_profile("quick").unwrap();
+    let chosen = |name: &str| all.take(name).unwrap();
     let suite = consensus_bench_suite::suite();
-    let mut pairs = suite.pairs(&[chosen(FOR_ALL)], Limits::default()).unwrap();
+    let mut jobs = jobs_of(&suite, &[chosen(FOR_ALL)], Limits::default()).unwrap();
     let one = suite.select(&[ONE.to_string()]).unwrap();
-    pairs.extend(one.pairs(&FOR_ONE.map(chosen), Limits::default()).unwrap());
+    jobs.extend(jobs_of(&one, &FOR_ONE.map(chosen), Limits::default()).unwrap());
     let next = AtomicUsize::new(0);
     // Use two threads, to check that one thread's allocations do not appear in the other's counts.
     let work = || {
         let mut results = Vec::new();
-        while let Some(pair) = pairs.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let result = pair.run(Path::new("unused"), &Progress::default());
+        while let Some(job) = jobs.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let result = job.run_sleeping(Path::new("unused"), &Progress::default());
             assert_eq!(result.outcome, Outcome::Completed, "{} {}", result.scenario.name, result.protocol);
             assert!(result.safety.checked && result.safety.violations.is_empty(), "{:?}", result.safety);
             results.push(result);
@@ -53,7 +55,7 @@ pub fn counts_of_cost() -> String {
 fn another_process_repeats_the_counts() {
     let ran = Place::with("unused", "")
         .run(&format!("run -q --format json --protocol {ONE} --scenario {FOR_ALL},{}", FOR_ONE.join(",")));
-    let again = consensus_bench::files::parse_results(Path::new("output"), &ran.stdout).unwrap();
+    let again = consensus_bench_data::files::parse_results(Path::new("output"), &ran.stdout).unwrap();
     let here = ExactValues::of(RESULTS.iter().filter(|result| result.protocol == ONE));
     let found = compare_exact(&here, &ExactValues::of(&again.results));
     assert!(found.is_same() && found.compared > 100, "{found}");
@@ -61,16 +63,16 @@ fn another_process_repeats_the_counts() {
 
 #[test]
 fn recovery_is_not_measured_if_no_crash_is_tolerated() {
-    let all = scenario::profile("quick").unwrap();
-    let mut scenario = scenario::find(&all, FOR_ALL).unwrap().clone();
-    let Measure::Exact(plan) = &mut scenario.measure else { panic!("{:?}", scenario.measure) };
+    let all = Scenarios::of_profile("quick").unwrap();
+    let mut scenario = all.take(FOR_ALL).unwrap();
+    let Work::Exact(plan) = &mut scenario.work else { panic!("{:?}", scenario.work) };
     plan.replicas = vec![3];
     let recovery = |quorums: [f64; 2]| {
         let settings = ["read_quorum", "write_quorum"].map(String::from).into_iter().zip(quorums).collect();
         let suite = consensus_bench_suite::suite().select(&["abd".into()]).unwrap();
         let suite = suite.with_settings(&settings).unwrap();
-        let pairs = suite.pairs(&[scenario.clone()], Limits::default()).unwrap();
-        let result = pairs[0].run(Path::new("unused"), &Progress::default());
+        let jobs = jobs_of(&suite, &[scenario.clone()], Limits::default()).unwrap();
+        let result = jobs[0].run_sleeping(Path::new("unused"), &Progress::default());
         assert_eq!(result.outcome, Outcome::Completed);
         assert!(result.metric("lan_replicas_3_clients_1_messages_per_commit").is_some());
         result.metric("lan_replicas_3_clients_1_recovery_ns").is_some()

@@ -3,12 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use consensus_bench::files;
-use consensus_bench::history::{History, Retention, before, now_unix_ms};
+use consensus_bench_data::files;
+use consensus_bench_data::files::SAMPLE;
+use consensus_bench_history::{History, Retention, before, now_unix_ms};
 
 use crate::place::{Place, text};
 
-const RUN: &[u8] = files::SAMPLE;
+const RUN: &[u8] = SAMPLE;
 /// A scenario that takes a moment, and in which small proposals get advice.
 const BRIEF: &str = "[[scenario]]\nname = 'a'\n\
     measure = { kind = 'exact', replicas = [3], clients = [1, 64], commits = 640, recovery = false }";

@@ -1,7 +1,7 @@
 //! Tests the measurements against the configured properties of the protocol `reference`, as far as the results are the
 //! same on every machine. `calibrate accuracy` checks the rest.
 
-use consensus_bench::results::{RunResults, ScenarioResult};
+use consensus_bench_data::results::{RunResults, ScenarioResult};
 
 use crate::place::{Place, text};
 

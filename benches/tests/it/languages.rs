@@ -4,12 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use consensus_bench::explore::{self, Plan, Promise, Schedule};
+use consensus_bench_explore::{Promise, Schedule, ScheduleParameters};
 use protocol_core::{Settings, patient};
 use serde_json::Value;
 use skip::{has, has_python};
 
 use crate::place::{Place, text};
+use crate::schedules::run;
 
 const MANIFEST: &str = "./protocol.toml";
 /// The file `small.toml`: one cell of `cost` and a short `low_load`, because every step of a replica passes through a pipe.
@@ -447,8 +448,11 @@ fn libraft_acknowledges_two_commands_for_one_slot_unless_its_replies_are_capped(
         let settings =
             Settings::checked([("cap_replies_flag".into(), is_capped)].into(), &protocol.descriptor())
                 .unwrap();
-        explore::run(&*protocol, &settings, &Schedule::of(&*protocol, &settings, &Plan::default(), SEED))
-            .unwrap()
+        run(
+            &*protocol,
+            &settings,
+            &Schedule::for_protocol(&*protocol, &settings, &ScheduleParameters::default(), SEED),
+        )
     };
     assert!(outcome(0.0).breaks(Promise::Agreement));
     assert_eq!(outcome(1.0).violations, []);

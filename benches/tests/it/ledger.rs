@@ -1,6 +1,6 @@
 //! Tests that every request counts, in the window in which it was due, whatever runs the load.
 
-use consensus_bench::results::{NumberKind, RunResults, ScenarioResult};
+use consensus_bench_data::results::{NumberKind, RunResults, ScenarioResult};
 use serde_json::Value;
 
 use crate::place::Place;
@@ -69,8 +69,10 @@ pub fn check_laws(row: &ScenarioResult) {
             "{phase:?}"
         );
         let of_phase: u64 = phase.intervals.iter().map(|one| one.sent).sum();
-        let covering =
-            phase.metrics.iter().filter(|one| ["response_ns_p50", "success_ratio"].contains(&&*one.name));
+        let covering = phase
+            .metrics
+            .iter()
+            .filter(|one| ["response_ns_p50", "success_ratio"].contains(&&*one.key.name()));
         assert!(covering.into_iter().all(|metric| metric.n == of_phase), "{phase:?}");
         due += of_phase;
         answered += phase.intervals.iter().filter_map(|one| one.answered).sum::<u64>();

@@ -12,6 +12,7 @@ mod children;
 mod cli;
 mod combinations;
 mod deployments;
+mod documented;
 mod equal_work;
 mod exact;
 mod explore_command;
@@ -51,6 +52,8 @@ mod report;
 #[cfg(target_os = "linux")]
 mod requests;
 mod restarts;
+#[path = "../../../harness/tests/it/schedules.rs"]
+mod schedules;
 mod series;
 #[cfg(target_os = "linux")]
 mod sharing;

@@ -4,18 +4,21 @@
 
 use std::path::Path;
 
-use consensus_bench::gate::policy::Policy;
-use consensus_bench::progress::Progress;
-use consensus_bench::results::{Outcome, ScenarioResult};
-use consensus_bench::run::Limits;
-use consensus_bench::scenario::{self, Measure, Scenario, StorageConfig};
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Scenarios;
+use consensus_bench_data::scenario::{Scenario, StorageConfig, Work};
+use consensus_bench_gate::gate::policy::Policy;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::shorten;
 use protocol_core::Order;
 
 /// One protocol of each kind. The others differ only in their replicas' behaviour, which conformance tests cover.
 const KINDS: [&str; 6] = ["raft-rs", "openraft", "pbft", "abd", "plumtree", "swim"];
 
 fn built_in(name: &str) -> Scenario {
-    scenario::find(&scenario::profile("quick").unwrap(), name).unwrap().clone()
+    Scenarios::of_profile("quick").unwrap().take(name).unwrap()
 }
 
 /// Runs each kind of protocol with a total order, and asserts that the results are safe and complete.
@@ -26,11 +29,11 @@ fn results(scenario: &Scenario) -> Vec<ScenarioResult> {
 fn results_of(order: Order, scenario: &Scenario) -> Vec<ScenarioResult> {
     scenario.check("test").unwrap();
     let folder = tempfile::tempdir().unwrap();
-    let pairs =
-        consensus_bench_suite::suite().pairs(std::slice::from_ref(scenario), Limits::default()).unwrap();
-    let pairs = pairs.iter().filter(|pair| KINDS.contains(&pair.name.as_str()));
-    let pairs = pairs.filter(|pair| pair.protocol.descriptor().order == order);
-    let results = pairs.map(|pair| pair.run(folder.path(), &Progress::default())).collect();
+    let jobs =
+        jobs_of(&consensus_bench_suite::suite(), std::slice::from_ref(scenario), Limits::default()).unwrap();
+    let jobs = jobs.iter().filter(|job| KINDS.contains(&job.name.as_str()));
+    let jobs = jobs.filter(|job| job.protocol.descriptor().order == order);
+    let results = jobs.map(|job| job.run_sleeping(folder.path(), &Progress::default())).collect();
     checked(results)
 }
 
@@ -46,8 +49,8 @@ fn results_at_once(scenario: &Scenario) -> Vec<ScenarioResult> {
     scenario.check("test").unwrap();
     let run = |name: &String| {
         let suite = consensus_bench_suite::suite().select(std::slice::from_ref(name)).unwrap();
-        let pair = suite.pairs(std::slice::from_ref(scenario), Limits::default()).unwrap().remove(0);
-        pair.run(tempfile::tempdir().unwrap().path(), &Progress::default())
+        let job = jobs_of(&suite, std::slice::from_ref(scenario), Limits::default()).unwrap().remove(0);
+        job.run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default())
     };
     let results = std::thread::scope(|scope| {
         let running: Vec<_> = names.iter().map(|name| scope.spawn(move || run(name))).collect();
@@ -71,11 +74,11 @@ fn checked(results: Vec<ScenarioResult>) -> Vec<ScenarioResult> {
 fn assert_a_target_may_name_all_of(result: &ScenarioResult) {
     let rule = |name: &str| format!("[[rule]]\ntier = \"targets\"\nmetric = \"{name}\"\nat_least = 0.0\n");
     // The points of a curve are named after rates that differ between runs, so they cannot have thresholds.
-    let rules: String = result.sound_metrics().map(|metric| rule(&metric.name)).collect();
+    let rules: String = result.sound_metrics().map(|metric| rule(&metric.key.name())).collect();
     let path = Path::new("policy.toml");
     let suite = consensus_bench_suite::suite().select(std::slice::from_ref(&result.protocol)).unwrap();
-    let pairs = suite.pairs(std::slice::from_ref(&result.scenario), Limits::default()).unwrap();
-    Policy::parse(path, &rules).unwrap().check_targets(path, &pairs).unwrap();
+    let jobs = jobs_of(&suite, std::slice::from_ref(&result.scenario), Limits::default()).unwrap();
+    Policy::parse(path, &rules).unwrap().check_targets(path, &jobs).unwrap();
 }
 
 /// Returns whether the protocol is a register protocol, in which any replica coordinates.
@@ -87,8 +90,8 @@ fn is_register(result: &ScenarioResult) -> bool {
 fn results_of_raft_rs(scenario: &Scenario) -> ScenarioResult {
     scenario.check("test").unwrap();
     let suite = consensus_bench_suite::suite().select(&["raft-rs".to_string()]).unwrap();
-    let pairs = suite.pairs(std::slice::from_ref(scenario), Limits::default()).unwrap();
-    let result = pairs[0].run(Path::new("unused"), &Progress::default());
+    let jobs = jobs_of(&suite, std::slice::from_ref(scenario), Limits::default()).unwrap();
+    let result = jobs[0].run_sleeping(Path::new("unused"), &Progress::default());
     assert_eq!(result.outcome, Outcome::Completed);
     assert!(result.safety.checked && result.safety.violations.is_empty(), "{:?}", result.safety);
     result
@@ -101,7 +104,7 @@ fn value(result: &ScenarioResult, name: &str) -> f64 {
 #[test]
 fn the_parts_of_a_request_add_up_to_its_time() {
     for storage in [StorageConfig::Memory, StorageConfig::Wal] {
-        let scenario = Scenario { storage, ..built_in("latency").brief() };
+        let scenario = Scenario { storage, ..shorten::for_test(&built_in("latency")) };
         for result in results(&scenario) {
             let mean = |part: &str| value(&result, &format!("{part}_ns_mean"));
             let parts = ["submission", "replication", "quorum_wait", "application", "answer"];
@@ -124,7 +127,7 @@ fn the_parts_of_a_request_add_up_to_its_time() {
 
 #[test]
 fn link_delay_counts_as_consensus_time() {
-    let mut scenario = built_in("latency").brief();
+    let mut scenario = shorten::for_test(&built_in("latency"));
     scenario.network.delay_ms = 5.0;
     for result in results(&scenario) {
         // Consensus needs at least one round trip, and none of that time belongs to the submission.
@@ -134,13 +137,13 @@ fn link_delay_counts_as_consensus_time() {
 
 #[test]
 fn throughput_gives_a_bracket_and_a_curve() {
-    let scenario = built_in("throughput").brief();
-    let Measure::Throughput(search) = &scenario.measure else { panic!() };
+    let scenario = shorten::for_test(&built_in("throughput"));
+    let Work::Throughput(search) = &scenario.work else { panic!() };
     for result in results(&scenario) {
         let found = result.throughput.as_ref().unwrap();
         assert!(found.maximum_per_s >= found.average_per_s && found.average_per_s > 0.0);
         assert!(!found.curve.is_empty());
-        assert!(found.curve.windows(2).all(|pair| pair[0].offered_per_s <= pair[1].offered_per_s));
+        assert!(found.curve.windows(2).all(|job| job[0].offered_per_s <= job[1].offered_per_s));
         let sustainable = found.knee.sustainable_per_s.unwrap_or(0.0);
         assert!(sustainable <= search.highest_per_s);
         assert!(found.knee.broke_at_per_s.is_none_or(|broke| broke > sustainable));
@@ -150,7 +153,7 @@ fn throughput_gives_a_bracket_and_a_curve() {
 
 #[test]
 fn resources_are_counted_per_commit_and_sampled_per_second() {
-    let mut scenario = built_in("resources_wal").brief();
+    let mut scenario = shorten::for_test(&built_in("resources_wal"));
     scenario.phases[1].duration_s = 0.6;
     for result in results(&scenario) {
         for metric in
@@ -175,8 +178,8 @@ fn resources_are_counted_per_commit_and_sampled_per_second() {
 
 #[test]
 fn scalability_fits_a_law_for_every_size() {
-    let mut scenario = built_in("scalability").brief();
-    if let Measure::Scalability(sweep) = &mut scenario.measure {
+    let mut scenario = shorten::for_test(&built_in("scalability"));
+    if let Work::Scalability(sweep) = &mut scenario.work {
         sweep.replicas = vec![4, 5];
     }
     for result in results(&scenario) {
@@ -190,7 +193,7 @@ fn scalability_fits_a_law_for_every_size() {
 
 #[test]
 fn phases_end_in_a_recovery() {
-    let mut scenario = built_in("stress").brief();
+    let mut scenario = shorten::for_test(&built_in("stress"));
     scenario.phases[4].duration_s = 0.5;
     for result in results(&scenario) {
         assert_eq!(result.phases.len(), 5);
@@ -198,18 +201,18 @@ fn phases_end_in_a_recovery() {
     }
 }
 
-/// Injects each fault of the plan once, for as long as an election may take.
+/// Injects each fault of the scenario once, for as long as an election may take.
 #[test]
 fn every_fault_is_survived_without_losing_anything() {
     let mut scenario = built_in("fault_tolerance");
-    let Measure::FaultTolerance(plan) = &mut scenario.measure else { panic!() };
-    plan.cycles = 1;
-    plan.rate_per_s = 500.0;
-    for fault in &mut plan.faults {
+    let Work::Events { load, faults, .. } = &mut scenario.work else { panic!() };
+    load.repeats = 1;
+    load.rate_per_s = 500.0;
+    for fault in faults.iter_mut() {
         fault.cycles = None;
         fault.for_s = fault.for_s.map(|for_s| for_s.min(1.0));
     }
-    let count = plan.faults.len();
+    let count = faults.len();
     for result in results_at_once(&scenario) {
         assert_eq!(result.faults.len(), count);
         for fault in &result.faults {
@@ -236,10 +239,10 @@ fn every_fault_is_survived_without_losing_anything() {
 #[test]
 fn every_fault_is_survived_in_virtual_time_too() {
     let mut scenario = built_in("virtual_fault_tolerance");
-    let Measure::VirtualFaultTolerance(plan) = &mut scenario.measure else { panic!() };
-    plan.seeds = 2;
-    plan.rate_per_s = 200.0;
-    let faults = plan.faults.len();
+    let Work::Events { load, faults, .. } = &mut scenario.work else { panic!() };
+    load.repeats = 2;
+    load.rate_per_s = 200.0;
+    let faults = faults.len();
     for result in [results_of_raft_rs(&scenario)] {
         assert_eq!(result.faults.len(), faults);
         for fault in &result.faults {
@@ -270,8 +273,8 @@ fn a_hundred_and_one_sites_are_simulated_and_growth_is_fitted() {
     let delays = vec![format!("[{}]", vec!["1"; SITES].join(", ")); SITES].join(", ");
     let text = format!("name = \"sites\"\nregions = [{}]\none_way_ms = [{delays}]\n", names.join(", "));
     std::fs::write(&file, text).unwrap();
-    let mut scenario = built_in("virtual_scalability").brief();
-    let Measure::Exact(plan) = &mut scenario.measure else { panic!() };
+    let mut scenario = shorten::for_test(&built_in("virtual_scalability"));
+    let Work::Exact(plan) = &mut scenario.work else { panic!() };
     plan.topologies = vec![file.display().to_string()];
     plan.replicas = vec![3, 31, SITES];
     plan.clients = vec![64];
@@ -294,7 +297,7 @@ fn a_hundred_and_one_sites_are_simulated_and_growth_is_fitted() {
 /// Uses a rate that every gossip protocol sustains. An update that a replica missed counts as failed.
 #[test]
 fn updates_without_an_order_are_measured_too() {
-    let mut scenario = built_in("low_load").brief();
+    let mut scenario = shorten::for_test(&built_in("low_load"));
     scenario.phases.iter_mut().for_each(|phase| phase.rate_per_s = 20.0);
     for result in results_of(Order::Set, &scenario) {
         assert!(value(&result, "success_ratio") > 0.5, "{}", result.protocol);
@@ -305,10 +308,10 @@ fn updates_without_an_order_are_measured_too() {
 #[test]
 fn gossip_is_given_the_faults_of_one_replica_and_not_those_of_a_majority() {
     let mut scenario = built_in("fault_tolerance");
-    let Measure::FaultTolerance(plan) = &mut scenario.measure else { panic!() };
-    plan.cycles = 1;
-    plan.rate_per_s = 20.0;
-    plan.faults.retain(|fault| ["crash_follower", "crash_majority"].contains(&fault.name().as_str()));
+    let Work::Events { load, faults, .. } = &mut scenario.work else { panic!() };
+    load.repeats = 1;
+    load.rate_per_s = 20.0;
+    faults.retain(|fault| ["crash_follower", "crash_majority"].contains(&fault.name().as_str()));
     for result in results_of(Order::Set, &scenario) {
         let cycles: Vec<_> = result.faults.iter().map(|fault| fault.cycles.len()).collect();
         assert!(

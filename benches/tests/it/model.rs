@@ -4,16 +4,18 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench::calibration::WorkCosts;
-use consensus_bench::model::by_simulation::{Simulator, predict};
-use consensus_bench::model::cells::cells;
-use consensus_bench::model::{
-    HeldOut, Load, Measured, PlaceModel, Prediction, Quantity, Setting, Standing, Surroundings, place_text,
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NetworkConfig, Scenario, StorageConfig, Work};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_model::calibration::WorkCosts;
+use consensus_bench_model::model::by_simulation::{Simulator, predict};
+use consensus_bench_model::model::cells::cells;
+use consensus_bench_model::model::{
+    HeldOut, MeasuredCells, ModelledLoad, PlaceModel, PredictedQuantity, Prediction, Setting, Standing,
+    Surroundings, place_text,
 };
-use consensus_bench::progress::Progress;
-use consensus_bench::results::{Outcome, ScenarioResult};
-use consensus_bench::run::{Limits, RunError};
-use consensus_bench::scenario::{CostsConfig, ExactPlan, Measure, NetworkConfig, Scenario, StorageConfig};
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::run::{Limits, RunError};
 
 /// The topology of one rack. Its links are so short that CPU costs dominate, as when all replicas are in one process.
 /// With longer links, a load would need more time to reach a steady state.
@@ -43,14 +45,14 @@ fn measure(protocol: &str, plan: ExactPlan) -> ScenarioResult {
 fn measure_with(protocol: &str, plan: ExactPlan, settings: &BTreeMap<String, f64>) -> ScenarioResult {
     let suite = consensus_bench_suite::suite().select(&[protocol.to_string()]).unwrap();
     let suite = suite.with_settings(settings).unwrap();
-    let scenario = Scenario { measure: Measure::Exact(plan), ..Scenario::named("model_study") };
-    let pair = suite.pairs(&[scenario], Limits::default()).unwrap().remove(0);
-    let result = pair.run(Path::new("unused"), &Progress::default());
+    let scenario = Scenario { work: Work::Exact(plan), ..Scenario::named("model_study") };
+    let job = jobs_of(&suite, &[scenario], Limits::default()).unwrap().remove(0);
+    let result = job.run_sleeping(Path::new("unused"), &Progress::default());
     assert_eq!(result.outcome, Outcome::Completed, "{protocol}");
     result
 }
 
-fn plan(
+fn scenario(
     place: &Path,
     replicas: &[usize],
     clients: &[usize],
@@ -75,19 +77,19 @@ fn study(protocol: &str, sizes: &[usize], requests: u64) -> PlaceModel {
     let folder = tempfile::tempdir().unwrap();
     let place = folder.path().join("rack.toml");
     std::fs::write(&place, RACK).unwrap();
-    let pilot = measure(protocol, plan(&place, &sizes[1..2], &[256], Vec::new(), requests / 2));
+    let pilot = measure(protocol, scenario(&place, &sizes[1..2], &[256], Vec::new(), requests / 2));
     let peak = pilot.exact.unwrap().cells[0].metric("throughput_per_s").unwrap().value;
     let rates: Vec<f64> = SHARES.iter().map(|share| (share * peak).round()).collect();
     let closed =
-        measure(protocol, plan(&place, sizes, &[1, 4, 16, 64, 256, 1_024], Vec::new(), requests / 2));
-    let open = measure(protocol, plan(&place, sizes, &[], rates, requests));
-    let measured: Vec<Measured> = cells(protocol, &[closed, open]);
+        measure(protocol, scenario(&place, sizes, &[1, 4, 16, 64, 256, 1_024], Vec::new(), requests / 2));
+    let open = measure(protocol, scenario(&place, sizes, &[], rates, requests));
+    let measured: Vec<MeasuredCells> = cells(protocol, &[closed, open]);
     assert_eq!(measured.len(), 1, "one place");
     PlaceModel::fit(protocol, measured.into_iter().next().unwrap())
 }
 
 /// Returns the median and the worst error of a quantity over all held-out settings, including extrapolations.
-fn errors<'a>(held_out: impl Iterator<Item = &'a HeldOut>, quantity: Quantity) -> (f64, f64) {
+fn errors<'a>(held_out: impl Iterator<Item = &'a HeldOut>, quantity: PredictedQuantity) -> (f64, f64) {
     let of_quantity = held_out.filter(|held| held.quantity == quantity);
     let mut sizes: Vec<f64> = of_quantity.map(|held| held.error().abs()).collect();
     sizes.sort_by(f64::total_cmp);
@@ -101,9 +103,9 @@ fn judge(protocol: &str, sizes: &[usize], requests: u64) {
     println!("{}", place_text(protocol, &place));
     let closed = || place.closed.iter().flat_map(|chosen| chosen.held_out());
     let open = || place.open.iter().flat_map(|chosen| chosen.held_out());
-    let throughput = errors(closed().chain(open()), Quantity::Throughput);
-    let all = errors(closed().chain(open()), Quantity::P99);
-    let of_open = errors(open(), Quantity::P99);
+    let throughput = errors(closed().chain(open()), PredictedQuantity::Throughput);
+    let all = errors(closed().chain(open()), PredictedQuantity::P99);
+    let of_open = errors(open(), PredictedQuantity::P99);
     println!(
         "{protocol}, all that was held out, median and worst: throughput {throughput:.3?}, p99 {all:.3?}, p99 of open loops {of_open:.3?}"
     );
@@ -132,7 +134,7 @@ fn the_simulator_predicts_settings_that_no_formula_covers() {
     let folder = tempfile::tempdir().unwrap();
     let place = folder.path().join("rack.toml");
     std::fs::write(&place, RACK).unwrap();
-    let loads = || plan(&place, &[3], &[4, 32, 128], Vec::new(), 3_000);
+    let loads = || scenario(&place, &[3], &[4, 32, 128], Vec::new(), 3_000);
     let suite = consensus_bench_suite::suite();
     let registration = suite.get("raft-rs").unwrap();
     let known = cells("raft-rs", &[measure("raft-rs", loads())]).remove(0);
@@ -142,7 +144,7 @@ fn the_simulator_predicts_settings_that_no_formula_covers() {
     let defaults = BTreeMap::new();
     let as_it_is = simulator(&defaults);
     let changed = simulator(&small);
-    let setting = Setting { replicas: 3, load: Load::Clients(128) };
+    let setting = Setting { replicas: 3, load: ModelledLoad::Clients(128) };
     let predicted = predict(&as_it_is, &changed, &known.cells, setting).unwrap();
     let before = known.cells[2].throughput_per_s;
     let after = with_small.cells[2].throughput_per_s;
@@ -180,7 +182,7 @@ fn simulated(place: &Surroundings, setting: Setting) -> Result<(Prediction, Opti
 #[test]
 fn too_short_a_load_is_extended_and_not_called_saturated() {
     let place = surroundings("wan5", CostsConfig::default(), &[]);
-    let setting = Setting { replicas: 5, load: Load::Rate(5_000.0) };
+    let setting = Setting { replicas: 5, load: ModelledLoad::Rate(5_000.0) };
     let (predicted, cost) = simulated(&place, setting).unwrap();
     assert!(!predicted.saturated && predicted.throughput_per_s.value == 5_000.0, "{predicted:?}");
     // More than a twentieth of the 2.4 s that 12,000 requests take.
@@ -192,11 +194,11 @@ fn too_short_a_load_is_extended_and_not_called_saturated() {
 fn tenfold_load_saturates_and_commit_cost_matches_throughput() {
     let place = surroundings("lan", CostsConfig::Table(COSTS), &[]);
     let at = |load| simulated(&place, Setting { replicas: 3, load }).unwrap();
-    let (busy, cost) = at(Load::Clients(1_024));
+    let (busy, cost) = at(ModelledLoad::Clients(1_024));
     let by_core = 1e9 / busy.throughput_per_s.value;
     println!("a commit costs {cost:?} ns; a core does one in {by_core:.0}");
     assert!((cost.unwrap() / by_core - 1.0).abs() < 0.05, "{cost:?} for {by_core}");
-    let (flooded, _) = at(Load::Rate((10.0 * busy.throughput_per_s.value).round()));
+    let (flooded, _) = at(ModelledLoad::Rate((10.0 * busy.throughput_per_s.value).round()));
     assert!(flooded.saturated && flooded.p50_ns.is_none(), "{flooded:?}");
     let share = flooded.throughput_per_s.value / busy.throughput_per_s.value;
     assert!((0.5..2.0).contains(&share), "{flooded:?} and {busy:?}");
@@ -204,7 +206,7 @@ fn tenfold_load_saturates_and_commit_cost_matches_throughput() {
 
 #[test]
 fn failure_detection_is_set_and_checked_in_the_simulator() {
-    let setting = Setting { replicas: 3, load: Load::Rate(500.0) };
+    let setting = Setting { replicas: 3, load: ModelledLoad::Rate(500.0) };
     let cost = |settings: &[(&str, f64)]| {
         simulated(&surroundings("lan", CostsConfig::Table(COSTS), settings), setting).map(|(_, cost)| cost)
     };

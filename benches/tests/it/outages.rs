@@ -3,27 +3,29 @@
 
 use std::sync::{Arc, Mutex};
 
-use consensus_bench::progress::Progress;
-use consensus_bench::results::{Outcome, ScenarioResult};
-use consensus_bench::run::{Limits, Pair};
 use consensus_bench::scenario;
-use consensus_bench::table::election_time_out;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::Limits;
+use consensus_bench_table::election_time_out;
 use protocol_core::{ClusterSpec, LaunchError, Protocol, Replicas};
 
 use crate::place::Place;
 use crate::plans::rows;
 
-fn pair(protocol: &str, measure: &str) -> Pair {
+fn job(protocol: &str, measure: &str) -> Job {
     let text =
         format!("[[scenario]]\nname = 'a'\nstorage = 'wal'\ntimeout_ms = 8000\nmeasure = {{ {measure} }}");
     let scenario = scenario::parse("s.toml", &text).unwrap().remove(0);
     let suite = consensus_bench_suite::suite().select(&[protocol.into()]).unwrap();
-    suite.pairs(&[scenario], Limits::default()).unwrap().remove(0)
+    jobs_of(&suite, &[scenario], Limits::default()).unwrap().remove(0)
 }
 
-fn run(pair: &Pair) -> ScenarioResult {
-    let result = pair.run(tempfile::tempdir().unwrap().path(), &Progress::default());
-    assert_eq!(result.outcome, Outcome::Completed, "{}", pair.name);
+fn run(job: &Job) -> ScenarioResult {
+    let result = job.run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default());
+    assert_eq!(result.outcome, Outcome::Completed, "{}", job.name);
     result
 }
 
@@ -46,9 +48,9 @@ impl Protocol for Watched {
 fn every_cycle_in_real_time_has_a_new_cluster_with_its_own_seed() {
     let measure = "kind = 'fault_tolerance', rate_per_s = 100, before_s = 0.2, after_s = 0.2, cycles = 3, \
                    fault = [{ kind = 'crash', target = 'follower', for_s = 0.2 }]";
-    let plain = pair("raft-rs", measure);
+    let plain = job("raft-rs", measure);
     let watched = Arc::new(Watched { protocol: plain.protocol.clone(), seeds: Mutex::default() });
-    let result = run(&Pair { protocol: watched.clone(), ..plain });
+    let result = run(&Job { protocol: watched.clone(), ..plain });
     assert_eq!(*watched.seeds.lock().unwrap(), [1, 2, 3]);
     assert_eq!(result.metric("crash_follower_availability_ratio").unwrap().n, 3);
 }
@@ -56,7 +58,7 @@ fn every_cycle_in_real_time_has_a_new_cluster_with_its_own_seed() {
 fn after_a_crash_of_the_leader(protocol: &str) -> ScenarioResult {
     let measure = "kind = 'virtual_fault_tolerance', rate_per_s = 500, for_s = 2, seeds = 1, \
                    fault = [{ kind = 'crash', target = 'leader' }]";
-    run(&pair(protocol, measure))
+    run(&job(protocol, measure))
 }
 
 #[test]
@@ -64,7 +66,7 @@ fn the_seeds_meet_all_parts_of_an_election_round() {
     // omnipaxos draws no timeouts, so its outage depends only on where the crash falls in its round of 150 ms.
     let measure = "kind = 'virtual_fault_tolerance', rate_per_s = 500, for_s = 1, seeds = 5, \
                    fault = [{ kind = 'crash', target = 'leader' }]";
-    let result = run(&pair("omnipaxos", measure));
+    let result = run(&job("omnipaxos", measure));
     let [shortest, longest] = ["min", "max"]
         .map(|end| result.metric(&format!("crash_leader_unavailability_ns_{end}")).unwrap().value);
     assert!(longest - shortest > 100e6, "{shortest} to {longest}");

@@ -2,7 +2,7 @@
 
 use crate::place::Place;
 
-const RUN: &[u8] = consensus_bench::files::SAMPLE;
+const RUN: &[u8] = consensus_bench_data::files::SAMPLE;
 
 fn place() -> Place {
     Place::with("results.json", RUN)

@@ -1,6 +1,8 @@
-//! Tests plans from the file to the results: timelines, refusals before the start, and interactions between features.
+//! Tests scenarios from the file to the results: timelines, refusals before the start, and interactions between features.
 
-use consensus_bench::results::{Outcome, RunResults, ScenarioResult};
+use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
+use consensus_bench_data::scenario::Scenarios;
+use consensus_bench_run::settle::job_of;
 
 use crate::place::{Place, text};
 
@@ -24,7 +26,7 @@ pub fn rows(place: &Place, arguments: &str) -> Vec<ScenarioResult> {
 }
 
 pub fn value(row: &ScenarioResult, ending: &str) -> f64 {
-    let found = row.metrics.iter().find(|metric| metric.name.ends_with(ending));
+    let found = row.metrics.iter().find(|metric| metric.key.name().ends_with(ending));
     found.unwrap_or_else(|| panic!("{} has no {ending}", row.protocol)).value
 }
 
@@ -235,14 +237,14 @@ fn plans_that_cannot_run_are_refused_before_the_start() {
 
 #[test]
 fn a_program_that_runs_a_refused_pair_gets_no_completed_result() {
-    use consensus_bench::scenario::{find, profile};
     let suite = consensus_bench_suite::suite();
-    let scenarios = profile("quick").unwrap();
+    let scenarios = Scenarios::of_profile("quick").unwrap();
     for (scenario, protocol) in
         [("virtual_members", "pbft"), ("groups", "swim"), ("virtual_byzantine", "raft-rs")]
     {
-        let pair = suite.get(protocol).unwrap().pair(find(&scenarios, scenario).unwrap(), Default::default());
-        let result = pair.run(Place::new().path(), &Default::default());
+        let job =
+            job_of(suite.get(protocol).unwrap(), &scenarios.take(scenario).unwrap(), Default::default());
+        let result = job.run(Place::new().path(), &Default::default());
         assert!(
             matches!(&result.outcome, Outcome::Failed { reason } if reason.starts_with("not run: ")),
             "{scenario}"

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench::explore::{Plan, Promise, Schedule, run};
-use consensus_bench::results::Outcome;
 use consensus_bench::scenario::parse;
 use consensus_bench::suite::Suite;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_explore::{Promise, Schedule, ScheduleEvent, ScheduleParameters};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::workloads::{CodePath, Workload, WorkloadOutcome};
 use protocol_core::{
@@ -16,6 +16,8 @@ use protocol_core::{
 };
 use protocol_raft_rs::{Elections, RaftMessage, RaftReplica, RaftRs, RaftSetup, Record};
 use raft::eraftpb::MessageType;
+
+use crate::schedules::run;
 
 /// A lease of two heartbeats. No other replica can be elected in fewer than five.
 const LEASE_TICKS: u32 = 10;
@@ -161,11 +163,11 @@ fn a_violation_after_the_last_request_is_found() {
     let file = "[[scenario]]\nname = 'counts'\nmeasure = { kind = 'exact', topologies = ['lan'], replicas = [3], clients = [1], recovery = false }";
     let scenarios = parse("counts.toml", file).unwrap();
     let suite = Suite::of([Arc::new(Slip::DivergesWhenIdle) as Arc<dyn Protocol>]).unwrap();
-    let pair = suite.all()[0].pair(&scenarios[0], Default::default());
-    assert_eq!(pair.run(tempfile::tempdir().unwrap().path(), &Default::default()).outcome, Outcome::Unsafe);
+    let job = job_of(&suite.all()[0], &scenarios[0], Default::default());
+    assert_eq!(job.run(tempfile::tempdir().unwrap().path(), &Default::default()).outcome, Outcome::Unsafe);
     let of_workload = Workload::Path(CodePath::named("small_writes").unwrap()).measure(&suite.all()[0]);
     assert!(matches!(of_workload, WorkloadOutcome::Unsafe(_)), "{of_workload:?}");
-    let mut plan = CodePath::named("small_writes").unwrap().plan();
+    let mut plan = CodePath::named("small_writes").unwrap().scenario();
     plan.seed = 5;
     let row = job_of(&suite.all()[0], &plan, Default::default())
         .run(tempfile::tempdir().unwrap().path(), &Default::default());
@@ -180,8 +182,8 @@ fn logs_of_removed_members_and_of_procedures_that_hang_are_checked() {
         [(Slip::RemovedLeaderDiverges, "remove_leader"), (Slip::DivergesInsteadOfChanging, "add_member")]
     {
         let suite = Suite::of([Arc::new(slip) as Arc<dyn Protocol>]).unwrap();
-        let pair = suite.all()[0].pair(&scenarios[0], Default::default());
-        let result = pair.run(tempfile::tempdir().unwrap().path(), &Default::default());
+        let job = job_of(&suite.all()[0], &scenarios[0], Default::default());
+        let result = job.run(tempfile::tempdir().unwrap().path(), &Default::default());
         assert_eq!(result.outcome, Outcome::Unsafe, "{slip:?}");
         let first = &result.safety.violations[0];
         assert!(first.starts_with(procedure) && first.contains("command 500000"), "{first}");
@@ -190,7 +192,6 @@ fn logs_of_removed_members_and_of_procedures_that_hang_are_checked() {
 
 #[test]
 fn each_bug_is_found_by_a_schedule_that_raft_rs_passes() {
-    use consensus_bench::explore::Action::Pause;
     for (slip, promise) in [
         (Slip::LeaseOutlivesPause, Promise::Linearizability),
         // The library panics when it is told to commit entries that it does not have.
@@ -199,24 +200,28 @@ fn each_bug_is_found_by_a_schedule_that_raft_rs_passes() {
         (Slip::RemovedLeaderAnswers, Promise::Linearizability),
     ] {
         let settings = Settings::default();
-        let breaks = |schedule: &Schedule| run(&slip, &settings, schedule).unwrap().breaks(promise);
+        let breaks = |schedule: &Schedule| run(&slip, &settings, schedule).breaks(promise);
         let needs_pauses = |schedule: &Schedule| {
             let mut without = schedule.clone();
-            without.steps.retain(|step| !matches!(step.action, Pause { .. }));
+            without
+                .events
+                .retain(|timed| !matches!(timed.event, ScheduleEvent::Fault(protocol_core::Fault::Pause(_))));
             !breaks(&without)
         };
-        let mut schedules = (0..1_000).map(|seed| Schedule::of(&slip, &settings, &Plan::default(), seed));
+        let mut schedules = (0..1_000)
+            .map(|seed| Schedule::for_protocol(&slip, &settings, &ScheduleParameters::default(), seed));
         let found =
             schedules.find(|one| breaks(one) && (slip != Slip::LeaseOutlivesPause || needs_pauses(one)));
         let found = found.unwrap_or_else(|| panic!("{slip:?} is not found"));
-        println!("{slip:?}: seed {}", found.seed);
-        assert_eq!(run(&RaftRs, &settings, &found).unwrap().violations, [], "{slip:?}");
+        println!("{slip:?}: {found}");
+        assert_eq!(run(&RaftRs, &settings, &found).violations, [], "{slip:?}");
     }
 }
 
 /// In this schedule the leader is gone while a follower's slow disk is still saving a snapshot.
 #[test]
 fn raft_rs_does_not_stand_for_election_before_its_snapshot_is_saved() {
-    let schedule = Schedule::of(&Slip::None, &Settings::default(), &Plan::default(), 2_563);
-    assert_eq!(run(&Slip::None, &Settings::default(), &schedule).unwrap().violations, []);
+    let schedule =
+        Schedule::for_protocol(&Slip::None, &Settings::default(), &ScheduleParameters::default(), 2_563);
+    assert_eq!(run(&Slip::None, &Settings::default(), &schedule).violations, []);
 }

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output, Stdio};
 
-use consensus_bench::results::{Outcome, RunResults, ScenarioResult};
+use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
 
 use crate::place::{Place, text};
 

@@ -1,6 +1,6 @@
 //! Tests that the files of `benches/published`, with fewer seeds, reproduce the trends of the published results.
 
-use consensus_bench::results::ScenarioResult;
+use consensus_bench_data::results::ScenarioResult;
 
 use crate::place::Place;
 use crate::plans::{rows, value};

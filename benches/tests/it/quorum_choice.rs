@@ -3,9 +3,9 @@
 
 use std::process::Output;
 
-use consensus_bench::model::by_simulation::spec_at;
-use consensus_bench::model::quorum_latency::{Access, Pattern, Sites};
-use consensus_bench::quorum_choice::{Choice, Latency, Wishes, rank, verify};
+use consensus_bench_model::model::by_simulation::spec_at;
+use consensus_bench_model::model::quorum_latency::{CommandKind, Pattern, Sites};
+use consensus_bench_model::quorum_choice::{Choice, Latency, Wishes, rank, verify};
 use protocol_core::{Protocol, Settings};
 use serde_json::Value;
 
@@ -57,8 +57,8 @@ fn predicted_latency_matches_the_simulator_for_every_family() {
                 Latency::of(&times.collect::<Vec<_>>()).mean_ns
             };
             let error = |predicted: f64, simulated: f64| predicted / simulated - 1.0;
-            let writes = error(predicted(Access::Write), found.writes.mean_ns);
-            let reads = found.reads.map(|reads| error(predicted(Access::Read), reads.mean_ns));
+            let writes = error(predicted(CommandKind::Write), found.writes.mean_ns);
+            let reads = found.reads.map(|reads| error(predicted(CommandKind::Read), reads.mean_ns));
             println!(
                 "{name} on {replicas} of {topology}, led by {:?}: writes {writes:+.4}, reads {reads:+.4?}",
                 found.leader

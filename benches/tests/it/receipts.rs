@@ -1,6 +1,6 @@
 //! Tests that a receipt written in one folder can be reproduced in an otherwise empty folder.
 
-use consensus_bench::receipt::{Bounded, Receipt};
+use consensus_bench_exchange::receipt::{Receipt, ValueWithInterval};
 
 use crate::place::Place;
 
@@ -24,7 +24,7 @@ fn of_a_stranger(receipt: &mut Receipt, command: &str) {
 fn with_counts_moved(receipt: &mut Receipt) {
     let row = &mut receipt.rows[0];
     for (name, count) in std::mem::take(&mut row.equal) {
-        row.own.insert(name, Bounded(count / 100.0, count / 100.0, count / 100.0));
+        row.own.insert(name, ValueWithInterval(count / 100.0, count / 100.0, count / 100.0));
     }
 }
 

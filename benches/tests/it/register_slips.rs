@@ -2,11 +2,13 @@
 //! adapters cannot be configured to have these bugs, so the tests build replicas with rules that the adapters refuse,
 //! or remove records before a restart.
 
-use consensus_bench::explore::{Plan, Promise, Schedule, Sweep, run, shrink, sweep};
+use consensus_bench_explore::{Promise, Schedule, ScheduleParameters, minimize};
 use protocol_core::{
     ClientRule, ClusterSpec, Descriptor, DriverOptions, LaunchError, Protocol, Replicas, Settings,
 };
 use protocol_register::{Abd, Record, RegisterReplica, RegisterSetup, Rules};
+
+use crate::schedules::{run, sweep};
 
 /// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,8 +80,8 @@ impl Protocol for Planted {
 #[test]
 fn correct_abd_has_no_violations() {
     for (replicas, seeds) in [(1, 5), (2, 10), (3, 60), (5, 30)] {
-        let options = Sweep { plan: Plan { replicas, ..Plan::default() }, seeds, shrink_budget: 0 };
-        let report = sweep(&Abd, &Settings::default(), &options, || {}).unwrap();
+        let report =
+            sweep(&Abd, ScheduleParameters { replicas, ..ScheduleParameters::default() }, seeds, 0).unwrap();
         assert_eq!(report.findings, [], "{replicas} replicas");
     }
 }
@@ -89,14 +91,14 @@ fn each_bug_is_found_and_its_schedule_shrinks() {
     for (slip, seed) in FIRST_FOUND {
         let protocol = slip;
         let settings = Settings::default();
-        let outcome = |schedule: &Schedule| run(&protocol, &settings, schedule).unwrap();
-        let schedule = Schedule::draw(&Plan { seed, ..Plan::default() });
+        let outcome = |schedule: &Schedule| run(&protocol, &settings, schedule);
+        let schedule = Schedule::draw(&ScheduleParameters { seed, ..ScheduleParameters::default() });
         let found = outcome(&schedule);
         assert!(found.breaks(Promise::Linearizability), "{slip:?} is not found by seed {seed}");
         let fails = |candidate: &Schedule| outcome(candidate).breaks(Promise::Linearizability);
-        let shrunk = shrink(&schedule, 20, fails).schedule;
+        let (shrunk, _) = minimize(schedule.clone(), 20, fails);
         assert!(fails(&shrunk) && shrunk.size() <= schedule.size(), "{slip:?}");
         // Without the bug, the same schedule passes.
-        assert_eq!(run(&Planted::None, &settings, &schedule).unwrap().violations, [], "{slip:?}");
+        assert_eq!(run(&Planted::None, &settings, &schedule).violations, [], "{slip:?}");
     }
 }

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_gate::gate::BatchResult;
 use consensus_bench_gate::gate::instructions::CountResponse;
 use consensus_bench_paired::fresh_life::LifeResponse;
@@ -57,7 +57,7 @@ fn requests_are_written_as_they_are_stored() {
     }
     // A block leaves the defaults of its cluster out, so both sides need the same. This request has them all.
     let side = SideSetup { program: "p".into(), protocol: "raft-rs".into(), settings: [].into() };
-    let workloads = [Workload::Scenario(Box::new(Plan::named("defaults")))];
+    let workloads = [Workload::Scenario(Box::new(Scenario::named("defaults")))];
     let request = json!(ChildRequest::Workloads(Box::new(WorkloadsRequest::new(&side, &workloads))));
     assert!(stored().any(|(stored, _)| stored == request), "{request}");
 }

@@ -1,6 +1,6 @@
 //! Tests membership changes, joining replicas and many groups, from the command line to the report page.
 
-use consensus_bench::results::{RunResults, ScenarioResult};
+use consensus_bench_data::results::{RunResults, ScenarioResult};
 
 use crate::place::Place;
 
@@ -25,8 +25,8 @@ fn members_change_in_both_clocks_or_are_unsupported() {
         assert!(
             value(&row, "move_leader_new_views") >= 1.0 && value(&row, "add_with_crash_new_views") >= 1.0
         );
-        for floor in row.metrics.iter().filter(|metric| metric.name.ends_with("_floor")) {
-            assert!(value(&row, floor.name.trim_end_matches("_floor")) >= floor.value, "{floor:?}");
+        for floor in row.metrics.iter().filter(|metric| metric.key.name().ends_with("_floor")) {
+            assert!(value(&row, floor.key.name().trim_end_matches("_floor")) >= floor.value, "{floor:?}");
         }
     }
     place.says("report latest --output page.html");
@@ -123,7 +123,7 @@ fn proposers_that_take_turns_are_not_replaced() {
                     event = [{ kind = 'disk_stall', target = 'leader' }]";
     std::fs::write(place.path().join("s.toml"), scenario).unwrap();
     for row in rows(&place, "--file s.toml --protocol raft-rs,tendermint-mac") {
-        let has = |name: &str| row.faults[0].metrics.iter().any(|metric| metric.name == name);
+        let has = |name: &str| row.faults[0].metrics.iter().any(|metric| metric.key.name() == name);
         let rotates = row.protocol != "raft-rs";
         assert_eq!(
             (has("leader_rotates_share"), has("replaced_share")),

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use consensus_bench::files::{parse_results, write_results};
-use consensus_bench::history::{History, Retention};
-use consensus_bench::results::RunResults;
+use consensus_bench_data::files::{parse_results, write_results};
+use consensus_bench_data::results::RunResults;
+use consensus_bench_history::{History, Retention};
 use rusqlite::Connection;
 
-const RUN: &[u8] = consensus_bench::files::SAMPLE;
+const RUN: &[u8] = consensus_bench_data::files::SAMPLE;
 
 /// The memory limit of a command, in KiB.
 const MEMORY_KIB: u64 = 2 << 20;

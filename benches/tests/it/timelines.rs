@@ -1,11 +1,10 @@
 //! Tests that timelines run as written, and are judged by what actually happened. Random timelines are seeded, and run
 //! in virtual time.
 
-use consensus_bench::results::{NumberKind, Outcome};
-use consensus_bench::run::Limits;
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::{EventKind, Plans};
-use consensus_bench_data::row::{CycleRecord, Demand, Row, Strike};
+use consensus_bench_data::results::{CycleRecord, Demand, NumberKind, Outcome, ScenarioResult, Strike};
+use consensus_bench_data::scenario::{EventKind, Scenarios};
+use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
@@ -32,29 +31,29 @@ fn file(clock: &str, keys: &str, events: &[String]) -> String {
 }
 
 /// Runs the file's scenario, and returns its row or the reason for its refusal.
-fn try_run(protocol: &str, file: &str) -> Result<Row, String> {
-    let plan = Plans::parse("s.toml", file).map_err(|error| error.to_string())?.all.remove(0);
-    let job = job_of(consensus_bench_suite::suite().get(protocol).unwrap(), &plan, Limits::default());
+fn try_run(protocol: &str, file: &str) -> Result<ScenarioResult, String> {
+    let scenario = Scenarios::parse("s.toml", file).map_err(|error| error.to_string())?.all.remove(0);
+    let job = job_of(consensus_bench_suite::suite().get(protocol).unwrap(), &scenario, Limits::default());
     job.refusal().map_or_else(|| Ok(job.run(Place::new().path(), &Default::default())), Err)
 }
 
-fn run(protocol: &str, clock: &str, events: &[String]) -> Row {
+fn run(protocol: &str, clock: &str, events: &[String]) -> ScenarioResult {
     let row = try_run(protocol, &file(clock, "", events)).unwrap();
     assert_eq!(row.outcome, Outcome::Completed, "{protocol}: {events:?}: {:?}", row.safety);
     row
 }
 
-fn record(row: &Row) -> &CycleRecord {
+fn record(row: &ScenarioResult) -> &CycleRecord {
     &row.record.cycles_of("timeline")[0]
 }
 
-fn outage(row: &Row) -> (NumberKind, f64) {
+fn outage(row: &ScenarioResult) -> (NumberKind, f64) {
     let number = row.faults[0].number(metric::UNAVAILABILITY_NS).unwrap();
     (number.kind, number.metric.value)
 }
 
 /// Returns the name of each event, its affected replicas, and its start and end in milliseconds.
-fn strikes(row: &Row) -> Vec<(String, Vec<u32>, u64, u64)> {
+fn strikes(row: &ScenarioResult) -> Vec<(String, Vec<u32>, u64, u64)> {
     let of = |one: &Strike| (one.event.name(), one.replicas.clone(), one.began_ns / MS, one.lifted_ns / MS);
     record(row).strikes.iter().map(of).collect()
 }
@@ -162,9 +161,12 @@ fn each_of_two_equal_events_that_waited_is_named() {
 #[test]
 fn a_timeline_without_a_record_and_another_workload_are_other_work() {
     let row = run("raft-rs", VIRTUAL, &[fault("cut", "leader", 0.0, 0.5)]);
-    let differs =
-        |other: &Row| row.task().difference(&other.task()).map(|why| why.to_string()).unwrap_or_default();
-    assert!(differs(&Row { record: Default::default(), ..row.clone() }).contains("an earlier version"));
+    let differs = |other: &ScenarioResult| {
+        row.task().difference(&other.task()).map(|why| why.to_string()).unwrap_or_default()
+    };
+    assert!(
+        differs(&ScenarioResult { record: Default::default(), ..row.clone() }).contains("an earlier version")
+    );
     for (setting, value, expected) in [
         ("payload_sizes_flag", 0.0, ""),
         // Setting this, even to its default, makes a log protocol write registers.
@@ -190,7 +192,7 @@ fn a_misplaced_event_gets_the_remedy_for_its_own_scenario() {
             "add the table `[scenario.measure]` with the key `kind` above this line",
         ),
     ] {
-        let error = Plans::parse("s.toml", &text).err().unwrap().to_string();
+        let error = Scenarios::parse("s.toml", &text).err().unwrap().to_string();
         assert!(error.contains(remedy), "{error}");
     }
 }
@@ -232,7 +234,7 @@ struct Drawn {
     protocol: &'static str,
     keys: String,
     events: Vec<String>,
-    row: Row,
+    row: ScenarioResult,
     random: ChaCha8Rng,
 }
 
@@ -251,7 +253,7 @@ impl Drawn {
         panic!("{protocol} refuses all timelines of seed {seed}")
     }
 
-    fn run(&self, events: &[String]) -> (Row, String) {
+    fn run(&self, events: &[String]) -> (ScenarioResult, String) {
         let file = file(VIRTUAL, &self.keys, events);
         let case = format!("{}:\n{file}\n", self.protocol);
         (try_run(self.protocol, &file).unwrap_or_else(|why| panic!("{case}{why}")), case)
@@ -319,7 +321,7 @@ fn a_harmless_event_changes_no_verdict_and_removes_no_bound() {
         };
         let (after, case) = drawn.run(&[drawn.events.clone(), vec![harmless]].concat());
         let before = &drawn.row;
-        let verdict = |row: &Row| {
+        let verdict = |row: &ScenarioResult| {
             (row.outcome.clone(), row.faults[0].tolerated, record(row).stretches(Demand::MustStop))
         };
         assert_eq!(verdict(&after), verdict(before), "{case}");

@@ -4,12 +4,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus_bench::calibration::WorkCosts;
-use consensus_bench::results::Better;
-use consensus_bench::run::{Limits, LiveLoad, live_real};
-use consensus_bench::scenario::{CostsConfig, ExactPlan, Measure, Scenario, StorageConfig};
-use consensus_bench::trial::{Goal, LoadKind, NOMINAL, SettingValues, Trial};
-use consensus_bench::tune::{Finalist, LiveOptions, Space, TuneOptions, conditions, live, search, tune};
+use consensus_bench_advise::trial::{Goal, LoadKind, NOMINAL, SettingValues, Trial};
+use consensus_bench_advise::tune::{
+    Finalist, LiveOptions, Space, TuneOptions, conditions, live, search, tune,
+};
+use consensus_bench_data::results::Better;
+use consensus_bench_data::scenario::{CostsConfig, ExactPlan, Scenario, StorageConfig, Work};
+use consensus_bench_model::calibration::WorkCosts;
+use consensus_bench_run::run::LivePlan;
+use consensus_bench_run::run::{Limits, live_real};
+use consensus_bench_run::settle::job_of;
 
 const SEEDS: std::ops::Range<u64> = 1..5;
 
@@ -83,11 +87,10 @@ impl Case {
             rates_per_s,
             ..ExactPlan::default()
         };
-        let scenario =
-            Scenario { storage: self.storage, measure: Measure::Exact(plan), ..Scenario::named("grid") };
-        let mut pair = registration.pair(&scenario, Limits::default());
-        pair.settings.extend(self.detuned.iter().map(|(name, value)| (name.to_string(), *value)));
-        Trial::of(pair, self.goal)
+        let scenario = Scenario { storage: self.storage, work: Work::Exact(plan), ..Scenario::named("grid") };
+        let mut job = job_of(registration, &scenario, Limits::default());
+        job.settings.extend(self.detuned.iter().map(|(name, value)| (name.to_string(), *value)));
+        Trial::of(job, self.goal)
     }
 
     fn options(&self, seed: u64, most_blocks: usize) -> TuneOptions {
@@ -176,7 +179,7 @@ fn tuning_in_virtual_time_is_verified_and_deterministic() {
     let best = tuning.best.as_ref().unwrap();
     let effect = best.effect.as_ref().unwrap();
     assert!(effect.upper < 1.0 && effect.basis.contains("virtual time"), "{tuning}");
-    assert!(effect.basis.contains("; a trade-off: p50 "), "{tuning}");
+    assert!(tuning.to_string().contains("; a trade-off: p50 "), "{tuning}");
     assert!(!best.changes.is_empty() && tuning.known == 0, "{tuning}");
     assert_eq!(tried.len(), tuning.trials);
     assert_eq!(tune(&trial, &options, None, &[], |one| again.push(one.clone())).unwrap(), tuning);
@@ -284,7 +287,7 @@ fn trials_of_other_links_of_the_same_name_or_of_another_build_are_not_known() {
         let text = format!("name = \"mine\"\nregions = [\"a\"]\none_way_ms = [[{delay_ms}]]\n");
         std::fs::write(&path, text).unwrap();
         let mut trial = CASES[2].trial();
-        if let Measure::Exact(plan) = &mut trial.pair.scenario.measure {
+        if let Work::Exact(plan) = &mut trial.job.scenario.work {
             plan.topologies = vec![path.display().to_string()];
         }
         trial
@@ -304,8 +307,8 @@ fn in_real_time_a_value_follows_its_target_and_the_run_is_safe() {
         ("pbft", "window_batches"),
     ] {
         let registration = suite.get(protocol).unwrap();
-        let pair = registration.pair(&Scenario::named("live"), Limits::default());
-        let mut trial = Trial::of(pair, Goal::MinP99);
+        let job = job_of(registration, &Scenario::named("live"), Limits::default());
+        let mut trial = Trial::of(job, Goal::MinP99);
         trial.load = LoadKind::Open { rate_per_s: 300.0 };
         let options = LiveOptions {
             tunable: Some(tunable.into()),
@@ -328,14 +331,14 @@ fn in_real_time_a_value_takes_effect_and_its_requests_count_for_its_own_interval
     const LINGER_US: f64 = 100_000.0;
     let suite = consensus_bench_suite::suite();
     for protocol in ["raft-rs", "omnipaxos", "pbft", "abd"] {
-        let pair = suite.get(protocol).unwrap().pair(&Scenario::named("live"), Limits::default());
+        let job = job_of(suite.get(protocol).unwrap(), &Scenario::named("live"), Limits::default());
         let load =
-            LiveLoad { tunable: "linger_us", start: 0.0, rate_per_s: 200.0, intervals: 25, interval_s: 0.05 };
+            LivePlan { tunable: "linger_us", start: 0.0, rates_per_s: vec![200.0; 25], interval_s: 0.05 };
         // The linger is twice as long as an interval. It holds for four intervals, and is off for two.
         let mut values = [LINGER_US, LINGER_US, LINGER_US, LINGER_US, 0.0, 0.0].into_iter().cycle();
         let folder = tempfile::tempdir().unwrap();
-        let intervals =
-            live_real(&pair, &load, folder.path(), Box::new(move |_| values.next().unwrap())).unwrap();
+        let record = live_real(&job, &load, folder.path(), move |_| values.next().unwrap()).unwrap();
+        let intervals: Vec<_> = record.steps.iter().map(|step| step.interval).collect();
         // A stall of the machine can spoil any single interval, so one of the four repetitions is enough.
         let p99_us_from =
             |first: usize| intervals[first..].iter().step_by(6).map(|one| one.response_ns_p99 / 1e3);

@@ -8,7 +8,7 @@ use skip::has_python;
 
 #[test]
 fn output_to_a_stream_that_is_open_only_for_reading_is_an_error() {
-    let place = Place::with("results.json", consensus_bench::files::SAMPLE);
+    let place = Place::with("results.json", consensus_bench_data::files::SAMPLE);
     for arguments in ["list", "--help", "export results.json --format bencher --output -"] {
         let output = place.command(arguments).stdout(File::open("/dev/null").unwrap()).output().unwrap();
         let said = text(&output.stderr);

@@ -1,6 +1,6 @@
 //! Checks that run before a command starts its jobs: whether any job can run, and how much time and memory they need.
 
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::quantity::in_unit;
 use consensus_bench_process::output::note;
 use consensus_bench_run::admission::{Admission, jobs_of};
@@ -37,18 +37,18 @@ pub fn time_of(admission: &Admission) -> std::time::Duration {
     std::time::Duration::from_secs(admission.needs.seconds.ceil() as u64)
 }
 
-/// Returns the only job of a command that runs one protocol under one plan.
-pub fn single_job(suite: &Suite, plan: Plan) -> Result<Job, Failure> {
-    plan.check("command line")?;
-    if plan.placement.generators.is_some() {
+/// Returns the only job of a command that runs one protocol under one scenario.
+pub fn single_job(suite: &Suite, scenario: Scenario) -> Result<Job, Failure> {
+    scenario.check("command line")?;
+    if scenario.placement.generators.is_some() {
         return Err(Failure::usage(
             "this command uses a single load generator: remove `generators` from the file",
         ));
     }
-    if !plan.hooks.is_empty() {
-        note!("{}: this command does not run the scenario's hooks; `run` does", plan.name);
+    if !scenario.hooks.is_empty() {
+        note!("{}: this command does not run the scenario's hooks; `run` does", scenario.name);
     }
-    let mut admitted = admit(jobs_of(suite, &[plan], Limits::default())?)?.admitted;
+    let mut admitted = admit(jobs_of(suite, &[scenario], Limits::default())?)?.admitted;
     if let [(_, first), _, ..] = &admitted[..] {
         return Err(Failure::usage(format!(
             "the scenario has reads: choose one read mode, as in `{}`",

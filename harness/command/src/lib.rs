@@ -17,8 +17,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::machine;
-use consensus_bench_data::plan::{Plan, Plans};
-use consensus_bench_data::scenario::{self, ScenarioError};
+use consensus_bench_data::scenario::{self, Scenario, ScenarioError, Scenarios};
 use consensus_bench_data::text::parse_age;
 use consensus_bench_load::progress::{StepLine, Steps, Verbosity};
 use consensus_bench_process::output::note;
@@ -58,22 +57,24 @@ impl Source {
         }
     }
 
-    /// Loads the plans of the file or the preset.
-    pub fn plans(&self) -> Result<Plans, ScenarioError> {
-        self.file.as_deref().map_or_else(|| Plans::of_profile(&self.preset), Plans::read)
+    /// Loads the scenarios of the file or the preset.
+    pub fn scenarios(&self) -> Result<Scenarios, ScenarioError> {
+        self.file.as_deref().map_or_else(|| Scenarios::of_profile(&self.preset), Scenarios::read)
     }
 }
 
-/// Returns the plans with these names, or all plans if there are no names. Prints the hints about those scenarios.
-pub fn chosen_plans(file: &Plans, names: &[impl AsRef<str>]) -> Result<Vec<Plan>, ScenarioError> {
-    let plans = match names {
+/// Returns the scenarios with these names, or all scenarios if there are no names. Prints the hints about those scenarios.
+pub fn chosen_scenarios(file: &Scenarios, names: &[impl AsRef<str>]) -> Result<Vec<Scenario>, ScenarioError> {
+    let scenarios = match names {
         [] => file.all.clone(),
         names => names.iter().map(|name| file.take(name.as_ref())).collect::<Result<_, _>>()?,
     };
-    for (name, hint) in file.hints.iter().filter(|(name, _)| plans.iter().any(|plan| plan.name == *name)) {
+    for (name, hint) in
+        file.hints.iter().filter(|(name, _)| scenarios.iter().any(|scenario| scenario.name == *name))
+    {
         note!("{}: scenario `{name}` {hint}", printable(&file.source));
     }
-    Ok(plans)
+    Ok(scenarios)
 }
 
 /// Returns the line of work whose steps are not known in advance. Without a terminal, it is printed once a minute.

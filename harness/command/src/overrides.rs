@@ -5,8 +5,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use clap::Args;
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_data::scenario::{Scenario, StorageConfig, TransportKind};
 use consensus_bench_process::output::note;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::settle::resize::{
@@ -75,27 +74,30 @@ fn parse_rate(text: &str) -> Result<f64, String> {
 }
 
 impl Overrides {
-    /// Applies the overrides to a plan.
-    pub fn apply(&self, plan: &mut Plan) {
+    /// Applies the overrides to a scenario.
+    pub fn apply(&self, scenario: &mut Scenario) {
         if let Some(cycles) = self.cycles {
-            set_cycles(plan, cycles as usize);
+            set_cycles(scenario, cycles as usize);
         }
-        match self.size.map(|size| resized(plan, size)) {
-            Some(Some(sized)) => *plan = sized,
+        match self.size.map(|size| resized(scenario, size)) {
+            Some(Some(sized)) => *scenario = sized,
             Some(None) => {
-                note!("{}: this scenario has no state size or groups, so --size changes nothing", plan.name)
+                note!(
+                    "{}: this scenario has no state size or groups, so --size changes nothing",
+                    scenario.name
+                )
             }
             None => {}
         }
-        self.cluster.apply(plan);
+        self.cluster.apply(scenario);
         if let Some(speed) = self.speed {
-            speed_up(plan, speed);
+            speed_up(scenario, speed);
         }
         if let Some(rate) = self.rate {
-            set_rate(plan, rate);
+            set_rate(scenario, rate);
         }
         if let Some(requests) = self.samples {
-            set_samples(plan, requests);
+            set_samples(scenario, requests);
         }
     }
 
@@ -111,17 +113,17 @@ impl Overrides {
 }
 
 impl ClusterOverrides {
-    /// Applies the overrides to a plan.
-    pub fn apply(&self, plan: &mut Plan) {
+    /// Applies the overrides to a scenario.
+    pub fn apply(&self, scenario: &mut Scenario) {
         if let Some(replicas) = self.replicas {
-            set_replicas(plan, replicas);
+            set_replicas(scenario, replicas);
         }
-        let network = &mut plan.network;
+        let network = &mut scenario.network;
         network.kind = self.network.unwrap_or(network.kind);
         network.delay_ms = self.delay.map_or(network.delay_ms, values::milliseconds);
         network.base_port = self.base_port.or(network.base_port);
-        plan.storage = self.storage.unwrap_or(plan.storage);
-        plan.seed = self.seed.unwrap_or(plan.seed);
+        scenario.storage = self.storage.unwrap_or(scenario.storage);
+        scenario.seed = self.seed.unwrap_or(scenario.seed);
     }
 
     /// Fails if a flag has no effect for every job. Otherwise prints a warning for each job on which a flag has no
@@ -150,7 +152,7 @@ impl ClusterOverrides {
         if is_server && has_port {
             return Some("servers get free ports, so `--base-port` changes nothing: leave it out");
         }
-        let is_channel = job.plan.network.kind == TransportKind::Channel;
+        let is_channel = job.scenario.network.kind == TransportKind::Channel;
         let reason = "channels have no ports, so `--base-port` changes nothing: add `--network tcp`";
         (has_port && is_channel).then_some(reason)
     }
@@ -173,17 +175,17 @@ fn flag(name: &str, value: Option<impl Display>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
 
     use super::*;
 
     #[test]
     fn rate_flag_sets_steady_phase_and_fault_load() {
         let slowed = |text: &str| {
-            let mut plan =
-                Plans::parse("test", &format!("[[scenario]]\nname = 'x'\n{text}")).unwrap().all.remove(0);
-            Overrides { rate: Some(20.0), ..Overrides::default() }.apply(&mut plan);
-            plan
+            let mut scenario =
+                Scenarios::parse("test", &format!("[[scenario]]\nname = 'x'\n{text}")).unwrap().all.remove(0);
+            Overrides { rate: Some(20.0), ..Overrides::default() }.apply(&mut scenario);
+            scenario
         };
         let phase = |kind, rate| {
             format!("[[scenario.phase]]\nkind = '{kind}'\nduration_s = 1\nrate_per_s = {rate}\n")
@@ -201,13 +203,13 @@ mod tests {
 
     #[test]
     fn a_counted_phase_takes_another_rate_and_more_samples() {
-        let mut plan = Plans::of_profile("quick").unwrap().take("latency").unwrap();
-        let measured = |plan: &Plan| (plan.phases[1].requests, plan.phases[1].duration_s);
-        Overrides { rate: Some(1_000.0), ..Overrides::default() }.apply(&mut plan);
-        assert_eq!(measured(&plan), (Some(10_000), 10.0));
-        Overrides { samples: Some(200_000), ..Overrides::default() }.apply(&mut plan);
-        assert_eq!(measured(&plan), (Some(200_000), 200.0));
-        plan.check("test").unwrap();
+        let mut scenario = Scenarios::of_profile("quick").unwrap().take("latency").unwrap();
+        let measured = |scenario: &Scenario| (scenario.phases[1].requests, scenario.phases[1].duration_s);
+        Overrides { rate: Some(1_000.0), ..Overrides::default() }.apply(&mut scenario);
+        assert_eq!(measured(&scenario), (Some(10_000), 10.0));
+        Overrides { samples: Some(200_000), ..Overrides::default() }.apply(&mut scenario);
+        assert_eq!(measured(&scenario), (Some(200_000), 200.0));
+        scenario.check("test").unwrap();
     }
 
     #[test]
@@ -215,9 +217,10 @@ mod tests {
         let text = "[[scenario]]\nname = \"faults\"\n[scenario.measure]\nkind = \"KIND\"\n\
                     [[scenario.measure.fault]]\nkind = \"cut\"\ntarget = \"leader\"\n";
         let cycles_of = |kind: &str, own: &str| {
-            let mut plan = Plans::parse("test", &(text.replace("KIND", kind) + own)).unwrap().all.remove(0);
-            Overrides { cycles: Some(2), ..Overrides::default() }.apply(&mut plan);
-            plan.episodes()[0].repeats
+            let mut scenario =
+                Scenarios::parse("test", &(text.replace("KIND", kind) + own)).unwrap().all.remove(0);
+            Overrides { cycles: Some(2), ..Overrides::default() }.apply(&mut scenario);
+            scenario.episodes()[0].repeats
         };
         assert_eq!(cycles_of("fault_tolerance", "cycles = 9\n"), 2);
         assert_eq!(cycles_of("virtual_fault_tolerance", ""), 2);

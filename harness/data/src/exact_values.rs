@@ -6,14 +6,11 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{self, Document, FileError};
-use crate::inner::ToInner;
 use crate::metric::Variant;
-use crate::plan::Work;
-use crate::results::Class;
-use crate::row::Row;
-use crate::scenario::USUAL_SEED;
+use crate::results::{Class, ScenarioResult};
+use crate::scenario::{USUAL_SEED, Work};
 
-/// The schema version of [`ExactValues`]. A file without `tasks` stays at version 1, which older programs can read.
+/// The schema version of [`ExactValues`]. A file has the lowest version that can express it, which is 1 without `tasks`.
 const EXACT_SCHEMA_VERSION: u32 = 2;
 const VERSION_WITHOUT_TASKS: u32 = 1;
 const EXACT_DOCUMENT: Document = Document { what: "exact counts", version: EXACT_SCHEMA_VERSION };
@@ -44,16 +41,15 @@ impl From<BTreeMap<String, BTreeMap<String, f64>>> for ExactValues {
 
 impl ExactValues {
     /// Collects the exact metrics of all rows in the form stored in files; see [`ExactValues::without_zeros`].
-    pub fn of<'a, R: ToInner<Row> + 'a>(results: impl IntoIterator<Item = &'a R>) -> Self {
+    pub fn of<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Self {
         ExactValues::with_zeros(results).without_zeros()
     }
 
     /// Collects the exact metrics including zeros, so that a count that rises from zero is judged as worse rather than
     /// as new.
-    pub fn with_zeros<'a, R: ToInner<Row> + 'a>(results: impl IntoIterator<Item = &'a R>) -> Self {
+    pub fn with_zeros<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Self {
         let mut rows: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
         for result in results {
-            let result = &*result.to_inner();
             let values = exact_metrics(result);
             if !values.is_empty() {
                 rows.insert(row_of(result), values);
@@ -155,7 +151,7 @@ impl FromIterator<(String, String, f64)> for ExactValues {
 }
 
 /// Returns a row's exact metrics by name. Ratios to floors are omitted, because they follow from the other metrics.
-pub fn exact_metrics(row: &Row) -> BTreeMap<String, f64> {
+pub fn exact_metrics(row: &ScenarioResult) -> BTreeMap<String, f64> {
     row.metrics
         .iter()
         .filter(|metric| metric.class == Class::Exact && metric.key.variant() != Variant::OverFloor)
@@ -164,8 +160,8 @@ pub fn exact_metrics(row: &Row) -> BTreeMap<String, f64> {
 }
 
 /// Returns the name of a result's row.
-pub fn row_of(row: &Row) -> String {
-    let scenario = &row.plan;
+pub fn row_of(row: &ScenarioResult) -> String {
+    let scenario = &row.scenario;
     let protocol = format!("{}{}", row.protocol, row.variant_after("/"));
     // The seeds of a workload count from 0.
     let usual = if scenario.work == Work::Path { 0 } else { USUAL_SEED };

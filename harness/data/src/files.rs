@@ -15,8 +15,7 @@ use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::escape::printable;
-use crate::results::SCHEMA_VERSION;
-use crate::row::Run;
+use crate::results::{RunResults, SCHEMA_VERSION};
 use crate::text::to_utf_8;
 
 pub use name::file_name;
@@ -87,7 +86,7 @@ pub enum FileError {
 ///
 /// Results that could not be read back are refused; JSON has no infinity, for example. An error now costs less than a
 /// baseline that fails to load weeks later.
-pub fn write_results(path: &Path, run: &Run) -> Result<(), FileError> {
+pub fn write_results(path: &Path, run: &RunResults) -> Result<(), FileError> {
     write_readable_results(path, run)
 }
 
@@ -231,12 +230,12 @@ fn read_bytes(path: &Path) -> Result<Vec<u8>, FileError> {
 }
 
 /// Reads the results of a run.
-pub fn read_results(path: &Path) -> Result<Run, FileError> {
+pub fn read_results(path: &Path) -> Result<RunResults, FileError> {
     RESULTS_DOCUMENT.read(path)
 }
 
 /// Parses the results of a run. `path` is used in error messages.
-pub fn parse_results(path: &Path, text: &[u8]) -> Result<Run, FileError> {
+pub fn parse_results(path: &Path, text: &[u8]) -> Result<RunResults, FileError> {
     RESULTS_DOCUMENT.parse(path, text)
 }
 
@@ -246,7 +245,7 @@ pub const SAMPLE: &[u8] = include_bytes!("../results-v1.json");
 
 /// Returns the run in [`SAMPLE`], for tests.
 #[expect(clippy::expect_used, reason = "a test reads the sample")]
-pub fn sample_run() -> Run {
+pub fn sample_run() -> RunResults {
     parse_results(Path::new("sample"), SAMPLE).expect("the sample is valid")
 }
 
@@ -258,7 +257,7 @@ mod tests {
     use crate::results::{Metric, Outcome};
     use crate::text::as_saved;
 
-    fn sample() -> Run {
+    fn sample() -> RunResults {
         parse_results(Path::new("sample.json"), SAMPLE).unwrap()
     }
 
@@ -314,7 +313,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("results.json");
         let mut results = sample();
-        results.rows[0].metrics[0].value = f64::NAN;
+        results.results[0].metrics[0].value = f64::NAN;
         let error = write_results(&path, &results).unwrap_err().to_string();
         assert!(
             error.contains("not written, because it could not be read back: invalid type: null"),
@@ -348,7 +347,7 @@ mod tests {
             let [run_id, command, setting, violation] = strings;
             results.run_id = run_id;
             results.manifest.command = vec![command];
-            let result = &mut results.rows[0];
+            let result = &mut results.results[0];
             result.outcome = outcome;
             result.safety.violations = vec![violation];
             result.settings = [(setting, numbers.first().map_or(0.0, |number| number.0))].into();

@@ -17,10 +17,10 @@ mod quorums;
 mod ranking;
 mod reads;
 mod resources;
-pub(crate) mod row;
+mod row;
 mod scalability;
 mod throughput;
-pub(crate) mod topic;
+mod topic;
 mod trial;
 mod verdict;
 
@@ -50,8 +50,13 @@ pub use ranking::{
     Analysis, Basis, Cost, Costs, Crossing, CurveComparison, CurveOutcome, NotRanked, Place, Ranking, Ratio,
 };
 pub use resources::{Bottleneck, MemoryLevel, Resource, ResourceSample, ResourceUse, Severity};
+pub use row::{
+    Build, CycleRecord, Demand, EpisodeRecord, Features, Moment, Record, Refused, RowOfRun, RunResults,
+    ScenarioResult, Strike, joined,
+};
 pub use scalability::{Estimate, NotFitted, Scalability, ScalabilityCell, UslFit};
 pub use throughput::{CurvePoint, Knee, KneeLimit, ThroughputSummary};
+pub use topic::{Topic, groups_in};
 pub use trial::{Goal, Sample, SettingValues};
 pub use verdict::{
     Verdict, Writes, allows_loss, excludes_power_failures, is_only_loss, may_lose_writes,

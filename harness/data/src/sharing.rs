@@ -156,10 +156,10 @@ mod tests {
         run.manifest.command =
             ["run", "--file", "/home/ann/my plans/s.toml", "--protocol=/a/b,/c/d"].map(Into::into).into();
         expected.manifest.command = ["run", "--file", "s.toml", "--protocol=b,d"].map(Into::into).into();
-        run.rows[0].plan.hooks.post = vec!["curl -H 'Bearer token'".into()];
-        expected.rows[0].plan.hooks.post = vec![HIDDEN_HOOK.into()];
-        run.rows[0].disturbed = vec!["/home/ann/bin/miner used the core".into()];
-        expected.rows[0].disturbed = vec!["miner used the core".into()];
+        run.results[0].scenario.hooks.post = vec!["curl -H 'Bearer token'".into()];
+        expected.results[0].scenario.hooks.post = vec![HIDDEN_HOOK.into()];
+        run.results[0].disturbed = vec!["/home/ann/bin/miner used the core".into()];
+        expected.results[0].disturbed = vec!["miner used the core".into()];
         assert_eq!(shared(&run).unwrap(), expected);
     }
 }

@@ -4,10 +4,8 @@
 use std::sync::LazyLock;
 
 use crate::metric::{self, Key, Part};
-use crate::plan::{Lifespan, Work};
-use crate::results::{CurvePoint, Metric, Number, Outcome};
-use crate::row::Row;
-use crate::scenario::{StorageConfig, TransportKind};
+use crate::results::{CurvePoint, Metric, Number, Outcome, ScenarioResult};
+use crate::scenario::{Lifespan, StorageConfig, TransportKind, Work};
 
 /// The longest gap between commits after the leader's crash.
 pub static OUTAGE: LazyLock<Key> = LazyLock::new(|| after_leader_crash(metric::UNAVAILABILITY_NS));
@@ -27,8 +25,8 @@ fn after_leader_crash(key: &Key) -> Key {
 }
 
 /// Returns whether a result's replicas have sockets and a log on disk.
-pub fn is_durable(row: &Row) -> bool {
-    row.plan.network.kind == TransportKind::Tcp && row.plan.storage == StorageConfig::Wal
+pub fn is_durable(row: &ScenarioResult) -> bool {
+    row.scenario.network.kind == TransportKind::Tcp && row.scenario.storage == StorageConfig::Wal
 }
 
 /// Returns the number of commands that fixed work asks for.
@@ -42,8 +40,8 @@ pub fn fewer_clients(clients: usize) -> usize {
 }
 
 /// Returns whether a row of fixed work got fewer commands because of its time limit.
-pub fn was_cut_short(row: &Row) -> bool {
-    let Work::FixedWork(work) = row.plan.work else { return false };
+pub fn was_cut_short(row: &ScenarioResult) -> bool {
+    let Work::FixedWork(work) = row.scenario.work else { return false };
     row.outcome == Outcome::Completed
         && row.metric(metric::FIXED_COMMANDS).is_some_and(|done| done.value < fixed_commands(work) as f64)
 }
@@ -54,16 +52,16 @@ pub fn cpu_of_rung(rate_per_s: f64, cpu_ns: f64, probes: usize) -> Metric {
 }
 
 /// Returns the CPU time per commit at a point of a result's curve, in nanoseconds.
-pub fn cpu_at(row: &Row, point: &CurvePoint) -> Option<f64> {
+pub fn cpu_at(row: &ScenarioResult, point: &CurvePoint) -> Option<f64> {
     row.metric(&metric::CURVE_CPU_NS_PER_COMMIT.at(Part::Rung(point.offered_per_s)))
         .map(|metric| metric.value)
 }
 
 /// Returns the resident memory of the replicas. For a library that is what they add to a fresh process, because the peak
 /// of its process is mostly the harness's.
-pub fn resident_memory(row: &Row) -> Option<Number> {
+pub fn resident_memory(row: &ScenarioResult) -> Option<Number> {
     // The messages of servers are not counted.
     let is_server = row.metric(metric::MESSAGES_PER_COMMIT).is_none();
-    let has_processes = is_server || row.plan.placement.place.is_some();
+    let has_processes = is_server || row.scenario.placement.place.is_some();
     row.number(if has_processes { metric::RSS_BYTES_MAX } else { metric::RSS_BYTES_ADDED })
 }

@@ -9,11 +9,9 @@ use serde_json::{Map, Value, json};
 use thiserror::Error;
 
 use crate::files::digest;
-use crate::plan::Plan;
-use crate::results::topic::Topic;
-use crate::row::Row;
-use crate::scenario::plan::{Event, TIMELINE, Work};
-use crate::scenario::{Hooks, Procedure, Target};
+use crate::results::ScenarioResult;
+use crate::results::Topic;
+use crate::scenario::{Event, Hooks, Procedure, Scenario, TIMELINE, Target, Work};
 use crate::topology::{self, Topology};
 
 /// The work that a protocol was asked to do, in a canonical form: two tasks are equal exactly when the work is equal.
@@ -57,7 +55,7 @@ pub enum TaskDifference {
     Rules,
 }
 
-impl Row {
+impl ScenarioResult {
     /// Returns the work that the row's protocol was asked to do.
     pub fn task(&self) -> Task {
         let has_registers = self.family == Family::Quorum.name();
@@ -75,13 +73,13 @@ impl Row {
         if sets_keys && !has_registers && read_percent == 0.0 {
             workload.entry(Operation::KEYS.name).or_insert(Operation::KEYS.default);
         }
-        let mut scenario = canonical_scenario(&self.plan);
-        if let Some(deployment) = &self.plan.deployment {
+        let mut scenario = canonical_scenario(&self.scenario);
+        if let Some(deployment) = &self.scenario.deployment {
             scenario["deployment"] = json!(deployment);
         }
         Task {
             scenario,
-            events: canonical_events(&self.plan.work),
+            events: canonical_events(&self.scenario.work),
             read_percent,
             workload,
             has_unrecorded_timeline: self.has_unrecorded_timeline(),
@@ -94,23 +92,23 @@ impl Row {
             && self.record.cycles_of(TIMELINE).is_empty()
     }
 
-    /// Returns whether the row ran a timeline that its work lacks, because the result was stored without its plan. Such
+    /// Returns whether the row ran a timeline that its work lacks, because the result was stored without the table `plans`. Such
     /// a row cannot be shown to have done the same work as any row of another run.
     pub fn has_lost_its_timeline(&self) -> bool {
         self.faults.iter().any(|fault| fault.fault == TIMELINE)
-            && self.plan.episodes().iter().all(|episode| episode.name != TIMELINE)
+            && self.scenario.episodes().iter().all(|episode| episode.name != TIMELINE)
     }
 
     /// Returns the row's topic, which determines its tables.
     pub fn topic(&self) -> Topic {
-        if self.has_lost_its_timeline() { Topic::Events } else { Topic::of_work(&self.plan.work) }
+        if self.has_lost_its_timeline() { Topic::Events } else { Topic::of_work(&self.scenario.work) }
     }
 
     /// Returns whether both rows had the same events in every episode that they share, regardless of rates, cluster
     /// sizes and repetitions.
-    pub fn had_same_events(&self, other: &Row) -> bool {
-        let events = |row: &Row| {
-            let mut work = row.plan.work.clone();
+    pub fn had_same_events(&self, other: &ScenarioResult) -> bool {
+        let events = |row: &ScenarioResult| {
+            let mut work = row.scenario.work.clone();
             if let Work::Events { faults, timeline, .. } = &mut work {
                 faults
                     .iter_mut()
@@ -126,10 +124,11 @@ impl Row {
             && faults.all(|(name, fault)| theirs["fault"].get(name).is_none_or(|other| other == fault))
     }
 
-    /// Returns a digest of the row's task, for files that hold no plans. It includes the links of topology files, which
+    /// Returns a digest of the row's task, for files that hold no scenarios. It includes the links of topology files, which
     /// `of_file` reads.
     pub fn task_digest(&self, of_file: impl Fn(&str) -> Option<Topology>) -> String {
-        let files = self.plan.work.topologies().into_iter().filter(|name| topology::built_in(name).is_err());
+        let files =
+            self.scenario.work.topologies().into_iter().filter(|name| topology::built_in(name).is_err());
         let links: Vec<Topology> = files.filter_map(of_file).map(|one| links_of(&one)).collect();
         let mut all = json!({ "task": self.task(), "links": links });
         all.sort_all_objects();
@@ -179,12 +178,13 @@ pub fn links_of(topology: &Topology) -> Topology {
     Topology { name: String::new(), about: String::new(), source: String::new(), ..topology.clone() }
 }
 
-fn canonical_scenario(plan: &Plan) -> Value {
-    let mut plan = Plan { target: Target::default(), hooks: Hooks::default(), ..plan.as_measured() };
-    if let Work::Events { faults, .. } = &mut plan.work {
+fn canonical_scenario(scenario: &Scenario) -> Value {
+    let mut scenario =
+        Scenario { target: Target::default(), hooks: Hooks::default(), ..scenario.as_measured() };
+    if let Work::Events { faults, .. } = &mut scenario.work {
         faults.clear();
     }
-    json!(plan)
+    json!(scenario)
 }
 
 fn canonical_events(work: &Work) -> Value {
@@ -252,33 +252,33 @@ pub(crate) mod tests {
 
     use super::*;
     use crate::files;
-    use crate::plan::Plans;
     use crate::results::FaultResult;
+    use crate::scenario::Scenarios;
 
     pub(crate) const CRASH: &str = "{ kind = 'crash', target = 'leader', at_s = 0.5 }";
     const PAUSE: &str = "{ kind = 'pause', target = 'follower', at_s = 0.5 }";
 
     /// Returns the sample's first row with a virtual-time scenario that has these keys in its `measure`.
-    pub(crate) fn row(keys: &str) -> Row {
+    pub(crate) fn row(keys: &str) -> ScenarioResult {
         let text = format!(
             "[[scenario]]\nname = 's'\nstorage = 'wal'\n[scenario.measure]\nkind = 'virtual_fault_tolerance'\n{keys}"
         );
-        let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
-        let mut result = files::sample_run().rows.remove(0);
-        result.plan = plan;
+        let scenario = Scenarios::parse("s.toml", &text).unwrap().all.remove(0);
+        let mut result = files::sample_run().results.remove(0);
+        result.scenario = scenario;
         result
     }
 
     /// Returns the row as it is read from a file that has only its result.
-    pub(crate) fn without_plan(row: &Row) -> Row {
+    pub(crate) fn without_plan(row: &ScenarioResult) -> ScenarioResult {
         serde_json::from_value(json!(row)).unwrap()
     }
 
-    pub(crate) fn with_work(row: &Row, work: Work) -> Row {
-        Row { plan: Plan { work, ..row.plan.clone() }, ..row.clone() }
+    pub(crate) fn with_work(row: &ScenarioResult, work: Work) -> ScenarioResult {
+        ScenarioResult { scenario: Scenario { work, ..row.scenario.clone() }, ..row.clone() }
     }
 
-    fn task_difference(a: &Row, b: &Row) -> Option<String> {
+    fn task_difference(a: &ScenarioResult, b: &ScenarioResult) -> Option<String> {
         let found = a.task().difference(&b.task());
         assert_eq!(found.is_none(), a.task() == b.task());
         assert_eq!(found.is_none(), a.task_digest(|_| None) == b.task_digest(|_| None));
@@ -355,7 +355,7 @@ pub(crate) mod tests {
     fn task_digest_is_stable_and_covers_topology_links() {
         let mut row = row(&format!("event = [{CRASH}]"));
         assert_eq!(row.task_digest(|_| None), "9d11c8fdb678ad9a6dc14456d5ac2e23");
-        *row.plan.work.topologies_mut()[0] = "maps/ours.toml".into();
+        *row.scenario.work.topologies_mut()[0] = "maps/ours.toml".into();
         let over = |name: &'static str| row.task_digest(|_| topology::built_in(name).ok());
         assert_ne!(over("lan"), over("wan3"));
     }

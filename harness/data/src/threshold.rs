@@ -4,8 +4,7 @@ use consensus_bench_load::ledger::MIN_SUCCESS_FOR_P99;
 
 use crate::metric;
 use crate::quantity::in_unit;
-use crate::results::{Metric, NumberKind};
-use crate::row::Row;
+use crate::results::{Metric, NumberKind, ScenarioResult};
 
 /// Wall-clock numbers are unreliable if a generator sent less than this share of the offered load.
 pub const ACHIEVED_AT_LEAST: f64 = 0.995;
@@ -37,7 +36,7 @@ pub enum ThresholdOutcome {
 
 /// Returns whether a result's metric is within `[least, most]`, in the metric's unit. A value without an interval is
 /// treated as a point. A bound is treated as an interval that is open on its other side.
-pub fn kept(row: &Row, metric: &Metric, least: f64, most: f64) -> ThresholdOutcome {
+pub fn kept(row: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> ThresholdOutcome {
     let number = row.number_of(metric);
     // A throughput that is limited by the offered rate is judged as measured, because the scenario asks for no more.
     // Samples that are too few to estimate a percentile still show on which side of a limit it lies.
@@ -67,7 +66,7 @@ mod tests {
 
     #[test]
     fn overlapping_interval_or_disturbed_run_is_inconclusive() {
-        let mut result = files::sample_run().rows.remove(0);
+        let mut result = files::sample_run().results.remove(0);
         result.disturbed.clear();
         let like = result.metric(metric::CPU_NS_PER_COMMIT).unwrap();
         let metric = |lower, value, upper| Metric { lower, value, upper, ..like.clone() };
@@ -82,7 +81,7 @@ mod tests {
             [ThresholdOutcome::Yes, ThresholdOutcome::Unknown, ThresholdOutcome::No]
         );
         assert_eq!(kept(&result, &metric(None, 10.0, None), 0.0, 9.9), ThresholdOutcome::No);
-        let disturbed = Row { disturbed: vec!["noise".into()], ..result.clone() };
+        let disturbed = ScenarioResult { disturbed: vec!["noise".into()], ..result.clone() };
         assert_eq!(kept(&disturbed, &whole, 0.0, 8.9), ThresholdOutcome::Unknown);
     }
 

@@ -4,9 +4,8 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::plan::{Lifespan, Plan, Work};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::{Lifespan, Scenario, StorageConfig, TransportKind, Work};
 use consensus_bench_paired::{BLOCK_SCENARIO, BlockQuantity, HEAD};
 use consensus_bench_run::workloads::{CodePath, PATHS, Workload};
 
@@ -74,20 +73,21 @@ impl ClosedLoop {
         format!("{}_{}", BlockQuantity::CPU.metric, self.name)
     }
 
-    /// Returns the loop that a plan runs, if any.
-    pub fn of(plan: &Plan) -> Option<&'static ClosedLoop> {
-        LOOPS.iter().find(|one| one.name == plan.name && plan.work == Work::FixedWork(LOOP_WORK))
+    /// Returns the loop that a scenario runs, if any.
+    pub fn of(scenario: &Scenario) -> Option<&'static ClosedLoop> {
+        LOOPS.iter().find(|one| one.name == scenario.name && scenario.work == Work::FixedWork(LOOP_WORK))
     }
 
     /// Returns the loop as a scenario.
-    pub fn plan(&self) -> Plan {
-        let mut cluster = Plan { clients: self.clients, storage: self.storage, ..Plan::named(self.name) };
+    pub fn scenario(&self) -> Scenario {
+        let mut cluster =
+            Scenario { clients: self.clients, storage: self.storage, ..Scenario::named(self.name) };
         cluster.network.kind = self.network;
-        self.plan_on(&cluster)
+        self.scenario_on(&cluster)
     }
 
-    fn plan_on(&self, scenario: &Plan) -> Plan {
-        Plan {
+    fn scenario_on(&self, scenario: &Scenario) -> Scenario {
+        Scenario {
             about: self.about.into(),
             clients: scenario.clients.max(1),
             timeout_ms: LOOP_TIMEOUT_MS,
@@ -98,23 +98,23 @@ impl ClosedLoop {
 }
 
 /// Returns the scenario `commit`.
-pub fn commit() -> Plan {
-    LOOPS[0].plan()
+pub fn commit() -> Scenario {
+    LOOPS[0].scenario()
 }
 
 /// Returns the scenario `commit` with the cluster and the clients of another scenario.
-pub fn commit_on(scenario: &Plan) -> Plan {
-    LOOPS[0].plan_on(scenario)
+pub fn commit_on(scenario: &Scenario) -> Scenario {
+    LOOPS[0].scenario_on(scenario)
 }
 
 /// Returns the scenarios of the closed loops and the paths, which no preset has.
-pub fn standard_plans() -> impl Iterator<Item = Plan> {
-    LOOPS.iter().map(ClosedLoop::plan).chain(PATHS.iter().map(CodePath::plan))
+pub fn standard_scenarios() -> impl Iterator<Item = Scenario> {
+    LOOPS.iter().map(ClosedLoop::scenario).chain(PATHS.iter().map(CodePath::scenario))
 }
 
-/// Returns whether a plan is one of [`standard_plans`]. Every program can run those, whatever it has measured before.
-pub fn is_standard(plan: &Plan) -> bool {
-    plan.work == Work::Path || ClosedLoop::of(plan).is_some()
+/// Returns whether a scenario is one of [`standard_scenarios`]. Every program can run those, whatever it has measured before.
+pub fn is_standard(scenario: &Scenario) -> bool {
+    scenario.work == Work::Path || ClosedLoop::of(scenario).is_some()
 }
 
 /// Work whose costs a comparison judges.
@@ -123,14 +123,14 @@ pub enum Benchmark {
     /// A scenario in real time, which short blocks represent.
     Timed {
         /// The scenario.
-        plan: Box<Plan>,
+        scenario: Box<Scenario>,
         /// The base's row of it, which shows what load the cluster sustains and how long its outage is.
-        stored: Option<Box<Row>>,
+        stored: Option<Box<ScenarioResult>>,
     },
     /// A workload, with its counts and its CPU time.
     Workload(Workload),
     /// A scenario in virtual time, with the counts of its row.
-    Counted(Box<Plan>),
+    Counted(Box<Scenario>),
     /// A scenario in virtual time that both sides have run already.
     Rows(Box<CountedRows>),
 }
@@ -140,7 +140,7 @@ pub enum Benchmark {
 #[derive(Clone, Debug)]
 pub struct CountedRows {
     /// The rows of base and head.
-    pub rows: [Row; 2],
+    pub rows: [ScenarioResult; 2],
     /// The programs that confirm a difference under fresh seeds, as far as they are at hand.
     pub programs: [Option<PathBuf>; 2],
     /// Whether different harnesses have counted the rows.
@@ -149,20 +149,20 @@ pub struct CountedRows {
 
 impl Benchmark {
     /// Returns the benchmark of a scenario.
-    pub fn of(plan: Plan) -> Benchmark {
-        match CodePath::named(&plan.name).filter(|_| plan.work == Work::Path) {
+    pub fn of(scenario: Scenario) -> Benchmark {
+        match CodePath::named(&scenario.name).filter(|_| scenario.work == Work::Path) {
             Some(path) => Benchmark::Workload(Workload::Path(path)),
-            None if plan.work.is_virtual() => Benchmark::Counted(plan.into()),
-            None => Benchmark::Timed { plan: plan.into(), stored: None },
+            None if scenario.work.is_virtual() => Benchmark::Counted(scenario.into()),
+            None => Benchmark::Timed { scenario: scenario.into(), stored: None },
         }
     }
 
     /// Returns the name, which is the first part of the benchmark's rows.
     pub fn name(&self) -> &str {
         match self {
-            Benchmark::Timed { plan, .. } | Benchmark::Counted(plan) => &plan.name,
+            Benchmark::Timed { scenario, .. } | Benchmark::Counted(scenario) => &scenario.name,
             Benchmark::Workload(workload) => workload.name(),
-            Benchmark::Rows(counted) => &counted.rows[HEAD].plan.name,
+            Benchmark::Rows(counted) => &counted.rows[HEAD].scenario.name,
         }
     }
 

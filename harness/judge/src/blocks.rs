@@ -2,10 +2,9 @@
 //! measure of the scenario's subject.
 
 use consensus_bench_data::metric::{self, Part};
-use consensus_bench_data::plan::{EventKind, Plan, Work};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::{
-    FaultKind, FaultTarget, StorageConfig, Sweep, TimingConfig, TransportKind,
+    EventKind, FaultKind, FaultTarget, Scenario, StorageConfig, Sweep, TimingConfig, TransportKind, Work,
 };
 use consensus_bench_data::summary::{MEMORY_COMMANDS, OUTAGE};
 use consensus_bench_load::load_kind::LoadKind;
@@ -32,7 +31,7 @@ const GOSSIP_TIMING: TimingConfig =
 
 /// A cluster, its load, and the quantities that its blocks measure.
 pub(crate) struct Blocks {
-    pub(crate) cluster: Plan,
+    pub(crate) cluster: Scenario,
     pub(crate) load: ComparisonLoad,
     /// Each quantity, with the name of the scenario's metric that it represents.
     pub(crate) quantities: Vec<(BlockQuantity, String)>,
@@ -40,8 +39,8 @@ pub(crate) struct Blocks {
 
 /// A scenario in real time, with what its blocks depend on.
 pub(crate) struct TimedScenario<'a> {
-    pub(crate) plan: &'a Plan,
-    pub(crate) stored: Option<&'a Row>,
+    pub(crate) scenario: &'a Scenario,
+    pub(crate) stored: Option<&'a ScenarioResult>,
     pub(crate) is_gossip: bool,
     /// Whether all replicas are in the measuring process.
     pub(crate) is_library: bool,
@@ -50,18 +49,21 @@ pub(crate) struct TimedScenario<'a> {
 /// Returns the reason why a comparison cannot judge a scenario, with the remedy, or `None` if it can. Virtual time is
 /// compared exactly. In real time both programs run again in short blocks of load on one cluster, which cannot
 /// represent other kinds of work.
-pub fn why_not_judged(plan: &Plan) -> Option<&'static str> {
-    let work = &plan.work;
+pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
+    let work = &scenario.work;
     Some(match work {
         Work::Load | Work::Latency | Work::Resources => {
-            plan.measured_rate_per_s()
-                .filter(|&rate| plan.measured_ramp().is_none() && rate < MIN_JUDGED_RATE_PER_S)?;
+            scenario
+                .measured_rate_per_s()
+                .filter(|&rate| scenario.measured_ramp().is_none() && rate < MIN_JUDGED_RATE_PER_S)?;
             "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
         }
         Work::Exact(_) | Work::Path | Work::Throughput(_) | Work::FixedWork(_) | Work::Scalability(_) => {
             return None;
         }
-        Work::LongLife(_) if plan.network == Default::default() && plan.storage == StorageConfig::Memory => {
+        Work::LongLife(_)
+            if scenario.network == Default::default() && scenario.storage == StorageConfig::Memory =>
+        {
             return None;
         }
         Work::LongLife(_) => {
@@ -84,8 +86,8 @@ impl TimedScenario<'_> {
         if let Some(crash) = self.stored.and_then(outage_blocks) {
             return Ok(vec![crash]);
         }
-        why_not_judged(self.plan).map_or(Ok(()), Err)?;
-        Ok(match (ClosedLoop::of(self.plan), &self.plan.work) {
+        why_not_judged(self.scenario).map_or(Ok(()), Err)?;
+        Ok(match (ClosedLoop::of(self.scenario), &self.scenario.work) {
             (Some(closed), _) => self.of_closed_loop(closed),
             (_, Work::Throughput(_) | Work::FixedWork(_)) => self.of_throughput(),
             (_, Work::Scalability(sweep)) => self.of_sizes(sweep),
@@ -99,15 +101,15 @@ impl TimedScenario<'_> {
     /// Returns blocks on the scenario's cluster. All clusters have one name, so that scenarios can share equal blocks.
     fn with(&self, load: ComparisonLoad, quantities: &[BlockQuantity]) -> Blocks {
         let quantities = quantities.iter().map(|one| (*one, one.metric.to_string())).collect();
-        Blocks { cluster: self.plan.cluster(COMMIT), load, quantities }
+        Blocks { cluster: self.scenario.cluster(COMMIT), load, quantities }
     }
 
     /// Returns the load that saturates the cluster. The sides can share a core only if the cluster waits for neither a
     /// disk nor a slow link.
     fn saturating_load(&self, clients: usize) -> ComparisonLoad {
-        let Plan { network, storage, .. } = self.plan;
+        let Scenario { network, storage, .. } = self.scenario;
         let keeps_log_in_memory = *storage == StorageConfig::Memory
-            || ClosedLoop::of(self.plan).is_some_and(|one| one.storage == *storage);
+            || ClosedLoop::of(self.scenario).is_some_and(|one| one.storage == *storage);
         let only_computes =
             network.delay_ms == 0.0 && network.bandwidth_bytes_per_s.is_none() && keeps_log_in_memory;
         match only_computes && network.base_port.is_none() && self.is_library {
@@ -117,7 +119,7 @@ impl TimedScenario<'_> {
     }
 
     fn of_closed_loop(&self, closed: &ClosedLoop) -> Vec<Blocks> {
-        let clients = self.plan.clients;
+        let clients = self.scenario.clients;
         let mut blocks = self.with(self.saturating_load(clients), closed.quantities);
         if self.is_gossip {
             blocks.cluster.timing.get_or_insert(GOSSIP_TIMING);
@@ -133,8 +135,10 @@ impl TimedScenario<'_> {
     /// Returns the closed loop of fixed work. A closed loop also replaces the search for the highest rate, which takes
     /// a minute and whose result is bounded by the throughput.
     fn of_throughput(&self) -> Vec<Blocks> {
-        let (clients, rate, cpu) = match self.plan.work {
-            Work::FixedWork(_) => (self.plan.clients, metric::THROUGHPUT_PER_S, metric::CPU_NS_PER_COMMIT),
+        let (clients, rate, cpu) = match self.scenario.work {
+            Work::FixedWork(_) => {
+                (self.scenario.clients, metric::THROUGHPUT_PER_S, metric::CPU_NS_PER_COMMIT)
+            }
             _ => (SATURATING_CLIENTS, metric::SUSTAINABLE_PER_S, metric::SATURATED_CPU_NS_PER_COMMIT),
         };
         let quantities =
@@ -142,11 +146,11 @@ impl TimedScenario<'_> {
         let mut all = vec![Blocks { quantities, ..self.with(self.saturating_load(clients), &[]) }];
         // Waiting for a disk is too noisy to judge, but the CPU time of sockets and of the log is not.
         let is_durable =
-            self.plan.network.kind == TransportKind::Tcp && self.plan.storage == StorageConfig::Wal;
+            self.scenario.network.kind == TransportKind::Tcp && self.scenario.storage == StorageConfig::Wal;
         for part in LOOPS.iter().filter(|one| is_durable && self.is_library && one.name != COMMIT) {
-            let Plan { network, storage, clients, .. } = part.plan();
+            let Scenario { network, storage, clients, .. } = part.scenario();
             all.push(Blocks {
-                cluster: Plan { network, storage, ..self.plan.cluster(COMMIT) },
+                cluster: Scenario { network, storage, ..self.scenario.cluster(COMMIT) },
                 load: ComparisonLoad::Saturated(clients),
                 quantities: vec![(BlockQuantity::CPU, part.metric_in_durable_work())],
             });
@@ -157,7 +161,7 @@ impl TimedScenario<'_> {
     fn of_sizes(&self, sweep: &Sweep) -> Vec<Blocks> {
         let load = self.saturating_load(sweep.clients.iter().copied().max().unwrap_or(1));
         let of_size = |&replicas: &usize| Blocks {
-            cluster: Plan { replicas, ..self.plan.cluster(COMMIT) },
+            cluster: Scenario { replicas, ..self.scenario.cluster(COMMIT) },
             load,
             quantities: vec![(
                 BlockQuantity::THROUGHPUT,
@@ -170,18 +174,18 @@ impl TimedScenario<'_> {
     fn of_phases(&self) -> Vec<Blocks> {
         let stored = |key| self.stored.and_then(|row| row.metric(key));
         let kept_up = stored(metric::SUCCESS_RATIO).is_some_and(|success| success.value >= MIN_SUCCESS_RATIO);
-        let load = block_load(self.plan, self.is_gossip, kept_up);
+        let load = block_load(self.scenario, self.is_gossip, kept_up);
         let mut quantities = BlockQuantity::LOAD_QUANTITIES.to_vec();
         let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= RATE_RANGE_PER_S.0);
         quantities.extend(has_tail.then_some(BlockQuantity::P99));
         let mut blocks = self.with(ComparisonLoad::Timed(load), &quantities);
         if matches!(load, LoadKind::Open { .. }) {
-            let &Plan { arrivals, timeout_ms, max_in_flight, .. } = self.plan;
-            blocks.cluster = Plan { arrivals, timeout_ms, max_in_flight, ..blocks.cluster };
+            let &Scenario { arrivals, timeout_ms, max_in_flight, .. } = self.scenario;
+            blocks.cluster = Scenario { arrivals, timeout_ms, max_in_flight, ..blocks.cluster };
         }
         let has_heap = match self.stored {
             Some(_) => stored(metric::OWN_HEAP_BYTES).is_some(),
-            None => self.is_library && self.plan.work == Work::Resources,
+            None => self.is_library && self.scenario.work == Work::Resources,
         };
         let filling = ComparisonLoad::Fixed(BlockLoad::Heap { commits: MEMORY_COMMANDS }, HEAP_BLOCK_S);
         [blocks].into_iter().chain(has_heap.then(|| self.with(filling, &[BlockQuantity::MEMORY]))).collect()
@@ -189,20 +193,20 @@ impl TimedScenario<'_> {
 }
 
 /// Returns blocks of one short cycle with a leader crash, if the row has measured such an outage.
-fn outage_blocks(row: &Row) -> Option<Blocks> {
-    let Work::Events { load, faults, .. } = &row.plan.work else { return None };
+fn outage_blocks(row: &ScenarioResult) -> Option<Blocks> {
+    let Work::Events { load, faults, .. } = &row.scenario.work else { return None };
     let is_crash =
         |kind, target| kind == EventKind::Fault(FaultKind::Crash) && target == Some(FaultTarget::Leader);
     let mut load = load.clone();
     let mut crash = *faults.iter().find(|one| is_crash(one.kind, one.target))?;
     let for_s =
-        crash.for_s.unwrap_or(load.for_s).min(FAULT_TO_OUTAGE_RATIO * row.metric(&OUTAGE)?.value / 1e9);
+        crash.for_s.unwrap_or(load.for_s).min(FAULT_TO_OUTAGE_RATIO * row.metric(&*OUTAGE)?.value / 1e9);
     crash.for_s = Some(for_s.max(FAULT_MARGINS_S.0));
     crash.cycles = None;
     (load.before_s, load.after_s) = FAULT_MARGINS_S;
     load.repeats = 1;
-    let &Plan { arrivals, timeout_ms, .. } = &row.plan;
-    let mut cluster = Plan { arrivals, timeout_ms, ..row.plan.cluster(COMMIT) };
+    let &Scenario { arrivals, timeout_ms, .. } = &row.scenario;
+    let mut cluster = Scenario { arrivals, timeout_ms, ..row.scenario.cluster(COMMIT) };
     cluster.work = Work::apart(load, [crash]);
     Some(Blocks {
         cluster,
@@ -214,24 +218,24 @@ fn outage_blocks(row: &Row) -> Option<Blocks> {
 /// Returns the load of a row's blocks, which is normally the row's highest rate. If that rate ramps up or overloaded the
 /// cluster, the row describes a saturated cluster, and a closed loop with its clients does the same work. Gossip
 /// keeps an open loop, because it does not guarantee delivery.
-fn block_load(plan: &Plan, is_gossip: bool, kept_up: bool) -> LoadKind {
+fn block_load(scenario: &Scenario, is_gossip: bool, kept_up: bool) -> LoadKind {
     let (lowest, highest) = RATE_RANGE_PER_S;
-    match plan
+    match scenario
         .measured_rate_per_s()
-        .filter(|&rate| plan.measured_ramp().is_none() && (kept_up || rate <= highest))
+        .filter(|&rate| scenario.measured_ramp().is_none() && (kept_up || rate <= highest))
     {
         Some(rate_per_s) => LoadKind::Open { rate_per_s },
         None if is_gossip => {
-            let first = plan.measured_rate_per_s().unwrap_or(lowest);
+            let first = scenario.measured_rate_per_s().unwrap_or(lowest);
             LoadKind::Open { rate_per_s: first.clamp(lowest, highest) }
         }
-        None => LoadKind::Closed { clients: plan.clients.max(1) },
+        None => LoadKind::Closed { clients: scenario.clients.max(1) },
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
 
     use protocol_core::Order;
 
@@ -239,7 +243,7 @@ mod tests {
 
     #[test]
     fn constant_rates_are_kept_and_ramps_become_closed_loops() {
-        let scenarios = Plans::of_profile("quick").unwrap();
+        let scenarios = Scenarios::of_profile("quick").unwrap();
         let load = |name: &str, order| block_load(&scenarios.take(name).unwrap(), order == Order::Set, true);
         assert_eq!(load("low_load", Order::Total), LoadKind::Open { rate_per_s: 1_000.0 });
         // This scenario's rate rises until requests fail.
@@ -253,7 +257,7 @@ mod tests {
 
     #[test]
     fn only_events_in_real_time_groups_and_sparse_loads_are_not_judged() {
-        let scenarios = Plans::of_profile("quick").unwrap();
+        let scenarios = Scenarios::of_profile("quick").unwrap();
         let refused = scenarios.all.iter().filter(|scenario| why_not_judged(scenario).is_some());
         assert_eq!(
             refused.map(|scenario| scenario.name.as_str()).collect::<Vec<_>>(),

@@ -6,7 +6,7 @@ use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
 use consensus_bench_paired::counts::CountRule;
 
-use crate::policy::{Policy, record_rule};
+use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, ROW_IS_GONE, Tier, Topic, VerdictEffect};
 
 /// The unit and direction of a metric.
@@ -79,7 +79,7 @@ pub fn judge_values(
         }
         for finding in values.keys().map(|metric| blank(row, metric)) {
             judged += usize::from(finding.effect != VerdictEffect::Ignore);
-            let rule = record_rule(policy, tier, row, finding.metric_name(), finding.better);
+            let rule = policy.record_rule(tier, row, finding.metric_name(), finding.better);
             findings.extend(judge_value(finding, rule, reference));
         }
         let others = new.row(row).into_iter().flatten().filter(|(metric, _)| !values.contains_key(*metric));

@@ -15,7 +15,6 @@ use crate::causes::{self, Candidate, Regression, add_causes};
 use crate::findings::Findings;
 use crate::observer::Observer;
 use crate::pairing::{CompareOptions, Host, Pairing};
-use crate::policy::time_of;
 use crate::report::{
     Explanation, Finding, FindingVerdict, RowName, Tier, TierStatus, VerdictEffect, size_of_change,
 };
@@ -255,7 +254,7 @@ impl Measured {
         let started = Instant::now();
         let limit = match options.until {
             Some(until) => until.saturating_duration_since(started),
-            None => plan.time_limit(time_of(options.policy), &specs),
+            None => plan.time_limit(options.policy.time_budget(), &specs),
         };
         if !specs.is_empty() {
             let [time, limit] =

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 
 use consensus_bench_data::exact_values::{exact_metrics, row_of};
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::Better;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Better, ScenarioResult};
 use consensus_bench_paired::counted_side::{Counted, CountedSide};
 use consensus_bench_paired::counts::Values;
 use consensus_bench_paired::{BASE, HEAD, SideSetup};
@@ -37,7 +36,7 @@ pub(crate) fn judge_rows(
 ) -> TierReport {
     let rows = rows.each_ref();
     let setups = [BASE, HEAD].map(|side| {
-        let Row { protocol, settings, .. } = rows[side];
+        let ScenarioResult { protocol, settings, .. } = rows[side];
         Some(SideSetup {
             program: programs[side].clone()?,
             protocol: protocol.clone(),
@@ -71,8 +70,12 @@ fn across_harnesses(mut report: TierReport) -> TierReport {
 }
 
 /// Judges the exact metrics of two rows of a scenario. A side is `None` if its program is not at hand.
-fn judge_row_counts(rows: [&Row; 2], sides: [Option<CountedSide<'_>>; 2], policy: &Policy) -> TierReport {
-    let counted = Counted::Row(&rows[HEAD].plan);
+fn judge_row_counts(
+    rows: [&ScenarioResult; 2],
+    sides: [Option<CountedSide<'_>>; 2],
+    policy: &Policy,
+) -> TierReport {
+    let counted = Counted::Row(&rows[HEAD].scenario);
     let mut row = SeededRow { tier: Tier::Exact, name: row_of(rows[HEAD]), sides, counted, policy };
     let plain = rows.map(exact_metrics);
     let directions: BTreeMap<&Key, Better> =

@@ -2,7 +2,7 @@
 //! changed.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_paired::counted_side::Counted;
 use consensus_bench_paired::counts::CountError;
 use consensus_bench_paired::workloads::{SURVEY_SEEDS, Surveyed};
@@ -43,12 +43,12 @@ pub(crate) fn judge(
         if let Benchmark::Rows(counted) = benchmark {
             add_part(&mut found.counts, judge_rows(counted, options.policy));
         }
-        let Benchmark::Counted(plan) = benchmark else { continue };
+        let Benchmark::Counted(scenario) = benchmark else { continue };
         for pairing in
-            plan.read_percent.map_or_else(|| vec![pairing.clone()], |percent| pairing.reading(percent))
+            scenario.read_percent.map_or_else(|| vec![pairing.clone()], |percent| pairing.reading(percent))
         {
-            if let Err(error) = judge_scenario(&pairing, plan, options, found) {
-                found.add_failure(Tier::Exact, &pairing.row(&plan.name), &error, options.policy);
+            if let Err(error) = judge_scenario(&pairing, scenario, options, found) {
+                found.add_failure(Tier::Exact, &pairing.row(&scenario.name), &error, options.policy);
             }
         }
     }
@@ -58,15 +58,15 @@ pub(crate) fn judge(
 /// Runs a scenario in virtual time on both sides, and judges the counts of its rows.
 fn judge_scenario(
     pairing: &Pairing,
-    plan: &Plan,
+    scenario: &Scenario,
     options: &CompareOptions<'_>,
     found: &mut Findings,
 ) -> Result<(), ComparisonError> {
     let row = SeededRow {
         tier: Tier::Exact,
-        name: pairing.row(&plan.name),
+        name: pairing.row(&scenario.name),
         sides: pairing.counted_sides().map(Some),
-        counted: Counted::Row(plan),
+        counted: Counted::Row(scenario),
         policy: options.policy,
     };
     let mut answers = run_concurrently(None, &[BASE, HEAD], |side| row.run(side, &[PLAIN_SEED]));

@@ -7,7 +7,6 @@ use consensus_bench_paired::{BASE, ComparisonError, HEAD};
 use consensus_bench_run::workloads::WorkloadOutcome;
 
 use crate::findings::unfinished_finding;
-use crate::policy::tolerates_known;
 use crate::report::{Finding, FindingVerdict, VerdictEffect};
 use crate::seeds::SeededRow;
 
@@ -50,7 +49,7 @@ impl SeededRow<'_> {
 
     fn after_failure_of_head(&self, failure: &Failure) -> Result<Finding, ComparisonError> {
         let is_unsafe = is_violation(failure);
-        let excuse = if is_unsafe && !tolerates_known(self.policy) {
+        let excuse = if is_unsafe && !self.policy.tolerates_known() {
             None
         } else if self.sides[BASE].is_none() {
             (!is_unsafe).then_some(", which the base lacks")

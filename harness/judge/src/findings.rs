@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_paired::{ComparisonError, SideFailure};
 
 use crate::benchmark::split_row;
-use crate::policy::{Policy, row_may_block};
+use crate::policy::Policy;
 use crate::report::{
     Finding, FindingVerdict, Objection, Report, Scope, SideDescription, Tier, TierReport, TierStatus, Topic,
     VerdictEffect, add_part, empty_report,
@@ -189,7 +189,7 @@ pub fn removal_finding(tier: Tier, row: &str, reason: &str, policy: &Policy) -> 
 /// Returns the status of a tier that had no time for these rows. The tier fails if any of them could block.
 pub fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy) -> TierStatus {
     let rows: Vec<_> =
-        rows.iter().filter(|row| row_may_block(policy, tier, row)).map(String::as_str).collect();
+        rows.iter().filter(|row| policy.row_may_block(tier, row)).map(String::as_str).collect();
     if rows.is_empty() {
         return TierStatus::Ran;
     }

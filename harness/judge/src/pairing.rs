@@ -18,7 +18,7 @@ use protocol_core::{Operation, Order, Tunable};
 
 use crate::benchmark::{Benchmark, COMMIT, without_read_mode};
 use crate::edits::EditedFile;
-use crate::policy::{Policy, sampling_plan, time_of, tolerates_known};
+use crate::policy::{Policy, sampling_plan};
 use crate::report::Tier;
 
 /// The note on sides that were measured by different harnesses.
@@ -76,7 +76,7 @@ impl Host {
     pub fn of(protocol: &Registration) -> Host {
         match &*protocol.protocol {
             behind if is_server(behind) => Host::Servers,
-            behind if is_program(behind) || protocol.place().is_some() => Host::Processes,
+            behind if is_program(behind) || protocol.place.is_some() => Host::Processes,
             _ => Host::Library,
         }
     }
@@ -237,9 +237,9 @@ impl<'a> CompareOptions<'a> {
             only: None,
             is_timed_too: true,
             overrides: RuleOverrides::default(),
-            budget: time_of(policy),
+            budget: policy.time_budget(),
             until: None,
-            tolerates_known: tolerates_known(policy),
+            tolerates_known: policy.tolerates_known(),
             injected_slowdown: 0.0,
             seed: USUAL_SEED,
         }

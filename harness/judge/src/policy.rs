@@ -1,35 +1,25 @@
 //! The policy that says which findings block a change. It is a committed TOML file, which is parsed and validated
 //! before anything runs.
-//!
-//! [`Policy`] is released with all its public members, so queries that only the harness needs are functions.
 
 mod counts;
 mod default_rules;
-mod legacy;
+mod implied_scenarios;
 mod names;
 mod paired;
 mod scenarios;
 mod target_names;
 mod workspace;
 
-pub(crate) use counts::has_default_ruling;
-pub use counts::{count_rule, instructions_rule, record_rule};
-pub use default_rules::note_on_dropped_rules;
-pub use legacy::with_former_scenarios;
-pub use names::{metric_names, notes_on_rules, rules_for_other_timings};
-pub use paired::{row, sampling_plan, time_of, with_tolerance_of_row};
-pub use scenarios::{
-    all_benchmarks, benchmarks_named, files_of_scenarios, ignored_placement_notes, listed_benchmarks,
-    listed_workloads, plans_beside, plans_named, scenario_files, with_all_paths,
-};
+pub use names::metric_names;
+pub use paired::{row, sampling_plan, with_tolerance_of_row};
+pub use scenarios::with_all_paths;
 pub use workspace::{POLICY_PATH, project_folder, workspace_policy};
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_command::exit_codes;
-use consensus_bench_data::metric::HELD_HEAP_BYTES;
-use consensus_bench_data::metric::{Form, Key, Quantity};
+use consensus_bench_data::metric::{Form, HELD_HEAP_BYTES, Key, Quantity};
 use consensus_bench_data::text;
 use consensus_bench_paired::BlockQuantity;
 use consensus_bench_process::exit::EXIT_USAGE;
@@ -47,7 +37,7 @@ use crate::report::{Tier, VerdictEffect};
 
 /// The policy that ships with the harness, for workspaces without one of their own.
 const SHIPPED: &str = include_str!("../policy.toml");
-/// The built-in scenario that counts the cost of a commit. Every release has it.
+/// The built-in scenario that counts the cost of a commit.
 pub const COST_SCENARIO: &str = "cost";
 /// The smallest tolerance of the tier `paired`.
 const MIN_TIMING_TOLERANCE: f64 = 0.001;
@@ -329,7 +319,7 @@ impl Policy {
             policy.shipped_rules = in_force.len();
             policy.rules.splice(..0, in_force);
         }
-        legacy::restore_scenarios(&mut policy, |key| states(Tier::Exact, key));
+        implied_scenarios::add_to(&mut policy, |key| states(Tier::Exact, key));
         let policy = Policy { scenarios: policy.scenarios.clone().relative_to(path), ..policy };
         policy.check(path)?;
         Ok(policy)
@@ -422,66 +412,68 @@ impl Policy {
     }
 }
 
-/// Returns the policy for a proof with `schedules` schedules. It has the same benchmarks and tolerances, but every
-/// loss and every violation blocks, and there is no time limit.
-pub fn policy_for_proof(policy: &Policy, schedules: u64) -> Policy {
-    let mut strict = Policy {
-        safety: SafetyPolicy { effect: VerdictEffect::Block, schedules },
-        budget: BudgetPolicy { minutes: UNLIMITED_MINUTES },
-        known: KnownPolicy { effect: VerdictEffect::Block },
-        ..policy.clone()
-    };
-    strict.exact.effect = VerdictEffect::Block;
-    // Instructions need valgrind, so a proof can do without them.
-    if policy.instructions.effect == VerdictEffect::Warn {
-        strict.instructions.effect = VerdictEffect::Block;
+impl Policy {
+    /// Returns the policy for a proof with `schedules` schedules. It has the same benchmarks and tolerances, but every
+    /// loss and every violation blocks, and there is no time limit.
+    pub fn for_proof(&self, schedules: u64) -> Policy {
+        let mut strict = Policy {
+            safety: SafetyPolicy { effect: VerdictEffect::Block, schedules },
+            budget: BudgetPolicy { minutes: UNLIMITED_MINUTES },
+            known: KnownPolicy { effect: VerdictEffect::Block },
+            ..self.clone()
+        };
+        strict.exact.effect = VerdictEffect::Block;
+        // Instructions need valgrind, so a proof can do without them.
+        if self.instructions.effect == VerdictEffect::Warn {
+            strict.instructions.effect = VerdictEffect::Block;
+        }
+        strict.paired.effect = VerdictEffect::Block;
+        for rule in strict.rules.iter_mut().filter(|rule| rule.effect == Some(VerdictEffect::Warn)) {
+            rule.effect = Some(VerdictEffect::Block);
+        }
+        strict
     }
-    strict.paired.effect = VerdictEffect::Block;
-    for rule in strict.rules.iter_mut().filter(|rule| rule.effect == Some(VerdictEffect::Warn)) {
-        rule.effect = Some(VerdictEffect::Block);
+
+    /// Returns the policy under which everything blocks that blocks under either of these.
+    pub fn stricter_with(&self, base: &Policy) -> Policy {
+        let mut both = Policy { of_base: Some(Box::new(base.clone())), ..self.clone() };
+        if base.safety.effect == VerdictEffect::Block {
+            both.safety.effect = VerdictEffect::Block;
+        }
+        both.paired.tolerance = self.paired.tolerance.min(base.paired.tolerance);
+        both
     }
-    strict
-}
 
-/// Returns the policy under which everything blocks that blocks under either of these.
-pub fn stricter_of(policy: &Policy, base: &Policy) -> Policy {
-    let mut both = Policy { of_base: Some(Box::new(base.clone())), ..policy.clone() };
-    if base.safety.effect == VerdictEffect::Block {
-        both.safety.effect = VerdictEffect::Block;
+    /// Returns whether a rule sets a threshold for some metric of a row.
+    pub fn has_target(&self, row: &str) -> bool {
+        let is_target = |rule: &&PolicyRule| rule.at_most.is_some() || rule.at_least.is_some();
+        self.rules.iter().filter(is_target).any(|rule| rule.matches_row(row))
+            || self
+                .of_base
+                .as_ref()
+                .is_some_and(|base| base.has_target(row) && base.row_may_block(Tier::Targets, row))
     }
-    both.paired.tolerance = policy.paired.tolerance.min(base.paired.tolerance);
-    both
-}
 
-/// Returns whether a rule sets a threshold for some metric of a row.
-pub fn has_target(policy: &Policy, row: &str) -> bool {
-    let is_target = |rule: &&PolicyRule| rule.at_most.is_some() || rule.at_least.is_some();
-    policy.rules.iter().filter(is_target).any(|rule| rule.matches_row(row))
-        || policy
-            .of_base
-            .as_ref()
-            .is_some_and(|base| has_target(base, row) && row_may_block(base, Tier::Targets, row))
-}
+    /// Returns whether any metric of a row can block a change.
+    pub fn row_may_block(&self, tier: Tier, row: &str) -> bool {
+        let named = self.rules.iter().map(|rule| rule.metric.as_str());
+        named.chain([""]).any(|metric| self.ruling(tier, row, metric).effect == VerdictEffect::Block)
+    }
 
-/// Returns whether any metric of a row can block a change.
-pub fn row_may_block(policy: &Policy, tier: Tier, row: &str) -> bool {
-    let named = policy.rules.iter().map(|rule| rule.metric.as_str());
-    named.chain([""]).any(|metric| policy.ruling(tier, row, metric).effect == VerdictEffect::Block)
-}
+    /// Returns whether a violation that the base has too is only a warning.
+    pub fn tolerates_known(&self) -> bool {
+        self.known.effect != VerdictEffect::Block
+    }
 
-/// Returns whether a violation that the base has too is only a warning.
-pub fn tolerates_known(policy: &Policy) -> bool {
-    policy.known.effect != VerdictEffect::Block
-}
+    /// Returns the policy for one shard of the seeds.
+    pub fn with_shard(self, shard: Option<Shard>) -> Policy {
+        Policy { shard, ..self }
+    }
 
-/// Returns the policy for one shard of the seeds.
-pub fn with_shard(policy: Policy, shard: Option<Shard>) -> Policy {
-    Policy { shard, ..policy }
-}
-
-/// Returns the shard of the seeds, or `None` if all seeds run.
-pub fn shard_of(policy: &Policy) -> Option<Shard> {
-    policy.shard
+    /// Returns the shard of the seeds, or `None` if all seeds run.
+    pub fn shard(&self) -> Option<Shard> {
+        self.shard
+    }
 }
 
 impl Ruling {

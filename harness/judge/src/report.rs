@@ -1,5 +1,5 @@
-//! The one report of every command that judges a change. The terminal, the comment, the page and JUnit are views of it, and the
-//! [released types](crate::released) are conversions.
+//! The one report of every command that judges a change. The terminal, the comment, the page, JUnit and [JSON](crate::json)
+//! are views of it.
 
 mod decision;
 mod finding;

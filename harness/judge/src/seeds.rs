@@ -11,7 +11,7 @@ use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{BASE, ComparisonError, on_all_cores};
 use consensus_bench_run::workloads::WorkloadOutcome;
 
-use crate::policy::{Policy, count_rule};
+use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, empty_report};
 
 const NO_SEEDS_NOTE: &str = "A side has no seeds, because it can't be run again. Only changes of counts that are far beyond the other side's variation are confirmed.";
@@ -86,7 +86,7 @@ impl<'a> SeededRow<'a> {
                 better != Better::Neither && self.effect_of(metric) != VerdictEffect::Ignore
             })
             .map(|(metric, better)| {
-                (metric.into(), count_rule(self.policy, self.tier, &self.name, metric, better))
+                (metric.into(), self.policy.count_rule(self.tier, &self.name, metric, better))
             })
             .collect()
     }

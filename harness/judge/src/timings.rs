@@ -33,11 +33,11 @@ impl Pairing {
     pub fn timings(&self, options: &CompareOptions<'_>, found: &mut Findings) -> Vec<Timing> {
         let mut timings = Vec::new();
         for benchmark in &self.benchmarks {
-            let Benchmark::Timed { plan, stored } = benchmark else { continue };
-            let row = self.row(&plan.name);
+            let Benchmark::Timed { scenario, stored } = benchmark else { continue };
+            let row = self.row(&scenario.name);
             let is_library = self.host == Host::Library;
             let all =
-                TimedScenario { plan, stored: stored.as_deref(), is_gossip: self.is_gossip, is_library }
+                TimedScenario { scenario, stored: stored.as_deref(), is_gossip: self.is_gossip, is_library }
                     .blocks();
             let refusal = all.as_ref().err().map(|reason| {
                 row_finding(Tier::Paired, &row, FindingVerdict::Inconclusive, reason, options.policy)

@@ -8,7 +8,7 @@ use consensus_bench_data::metric::{
 };
 use consensus_bench_run::workloads::{IDLE, SMALL_WRITES};
 
-use crate::policy::{Policy, has_default_ruling};
+use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, RowName, TierReport, VerdictEffect, worsening_of};
 
 /// The growth of the heap below which it can be traded.
@@ -30,7 +30,7 @@ pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, pol
                 && worsening_of(finding).is_some_and(|growth| growth < MAX_GROWTH);
             if is_small_block
                 && rows_of_gains(finding).iter().any(|row| with_gains.contains(row))
-                && has_default_ruling(policy, report.tier, &finding.row, finding.metric_name())
+                && policy.has_default_ruling(report.tier, &finding.row, finding.metric_name())
             {
                 finding.effect = VerdictEffect::Warn;
                 finding.reason = Some(format!(

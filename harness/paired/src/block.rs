@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Better;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, launch_serving, measure_closed, require_safe};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{ClosedStage, RunError};
@@ -76,7 +76,7 @@ fn launch_and_warm_up(
     burn: u64,
     folder: &Path,
 ) -> Result<ClosedStage, RunError> {
-    let scenario = Plan { timeout_ms: TIMEOUT_MS, ..job.plan.clone() };
+    let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..job.scenario.clone() };
     let closed = launch_serving(job, &scenario, folder)?;
     closed.burn(burn);
     closed.round(clients, (commits / WARM_UP_DIVISOR).max(1), ROUND_LIMIT)?;

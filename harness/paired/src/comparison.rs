@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::{Lifespan, Plan};
+use consensus_bench_data::scenario::{Lifespan, Scenario};
 use consensus_bench_load::load_kind::LoadKind;
 
 use crate::judge::Rules;
@@ -60,7 +60,7 @@ pub struct PairedComparison {
     /// The name in progress messages.
     pub name: String,
     /// The cluster.
-    pub cluster: Plan,
+    pub cluster: Scenario,
     /// The load.
     pub load: ComparisonLoad,
     /// The quantities to judge.

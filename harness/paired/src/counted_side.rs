@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::stored::StoredWork;
 use consensus_bench_process::child::{ChildError, ask};
 use consensus_bench_run::resources::keep_free_pages;
@@ -37,14 +37,14 @@ pub enum Counted<'a> {
     /// A workload, with its costs.
     Workload(&'a Workload),
     /// A scenario, with the exact metrics of its row.
-    Row(&'a Plan),
+    Row(&'a Scenario),
 }
 
 impl Counted<'_> {
     fn run(self, protocol: &Registration, seed: u64) -> WorkloadOutcome {
         match self {
             Counted::Workload(workload) => workload.measure_under(protocol, seed),
-            Counted::Row(plan) => count_row(plan, protocol, seed),
+            Counted::Row(scenario) => count_row(scenario, protocol, seed),
         }
     }
 
@@ -118,7 +118,7 @@ pub(crate) fn timed_block(side: &SideSetup, workload: &Workload, seed: u64, time
 fn seeds_request(side: &SideSetup, counted: Counted<'_>, seeds: Vec<u64>, timed_runs: u64) -> ChildRequest {
     let workload = match counted {
         Counted::Workload(workload) => workload.clone(),
-        Counted::Row(plan) => Workload::Scenario(Box::new(plan.clone())),
+        Counted::Row(scenario) => Workload::Scenario(Box::new(scenario.clone())),
     };
     let asked = WorkloadsRequest { timed_runs, ..WorkloadsRequest::new(side, &[workload]) };
     ChildRequest::Seeds(Box::new(SeedsRequest { asked, seeds, of_rows: matches!(counted, Counted::Row(_)) }))
@@ -193,7 +193,7 @@ impl SeedsRequest {
         let mut outcomes = Vec::new();
         for workload in &workloads {
             let counted = match workload {
-                Workload::Scenario(plan) if self.of_rows => Counted::Row(plan),
+                Workload::Scenario(scenario) if self.of_rows => Counted::Row(scenario),
                 _ => Counted::Workload(workload),
             };
             for (index, &seed) in self.seeds.iter().enumerate() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_process::child::{ChildError, ask};
 use consensus_bench_run::job::Job;
@@ -32,11 +32,11 @@ pub struct LifeResponse {
 }
 
 /// Runs a job, with each of its simulated lives in a child process. A job without lives runs as usual.
-pub fn run_with_fresh_lives(job: &Job, folder: &Path, progress: &Progress) -> Row {
+pub fn run_with_fresh_lives(job: &Job, folder: &Path, progress: &Progress) -> ScenarioResult {
     job.run_lives(folder, progress, |span, slice| {
         let protocol = job.name.clone();
         let settings = job.settings.clone();
-        let cluster = job.plan.clone();
+        let cluster = job.scenario.clone();
         let asked =
             LifeRequest { protocol, settings, cluster, span, profiled: slice.map(|slice| slice..slice + 1) };
         let program = std::env::current_exe().map_err(|error| RunError::Failed(error.to_string()))?;

@@ -4,7 +4,7 @@
 //! quantity. A changed timing in two rounds is a suspect, which the judge decides from fresh rounds like any other.
 //! Memory is counted and not timed, so those two rounds decide it.
 
-use consensus_bench_data::plan::Lifespan;
+use consensus_bench_data::scenario::Lifespan;
 use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_load::quantity::count;
 use consensus_bench_process::child::ChildError;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use consensus_bench_data::plan::{Lifespan, Plan};
+use consensus_bench_data::scenario::{Lifespan, Scenario};
 use consensus_bench_data::stored::StoredWork;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::job_process::{JobPart, MemoryPart};
@@ -81,7 +81,7 @@ pub struct RowBlock {
     /// The cluster. Only values that differ from the defaults are sent, because a stored program refuses
     /// a key that scenarios have gained since.
     #[serde(serialize_with = "without_defaults")]
-    pub cluster: Plan,
+    pub cluster: Scenario,
     /// The load.
     pub load: BlockLoad,
     /// The iterations of an empty loop that are added to every commit, to inject a slow-down.
@@ -126,7 +126,7 @@ pub struct LifeRequest {
     pub settings: BTreeMap<String, f64>,
     /// The cluster.
     #[serde(serialize_with = "without_defaults")]
-    pub cluster: Plan,
+    pub cluster: Scenario,
     /// The length of the life.
     pub span: Lifespan,
     /// The slices in which stacks are sampled.
@@ -166,7 +166,7 @@ pub struct SeedsRequest {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SentWorkload {
     Path(String),
-    Scenario { scenario: Box<Plan>, work: StoredWork, read_percent: Option<f64> },
+    Scenario { scenario: Box<Scenario>, work: StoredWork, read_percent: Option<f64> },
 }
 
 /// A request to run commits under a counting tool.
@@ -192,12 +192,12 @@ pub struct Schedules {
     pub count: u64,
 }
 
-fn without_defaults<S: Serializer>(plan: &Plan, serializer: S) -> Result<S::Ok, S::Error> {
-    let to_value = |plan: &Plan| serde_json::to_value(plan).map_err(serde::ser::Error::custom);
-    let usual = Plan::named(&plan.name);
-    let mut value = to_value(plan)?;
+fn without_defaults<S: Serializer>(scenario: &Scenario, serializer: S) -> Result<S::Ok, S::Error> {
+    let to_value = |scenario: &Scenario| serde_json::to_value(scenario).map_err(serde::ser::Error::custom);
+    let usual = Scenario::named(&scenario.name);
+    let mut value = to_value(scenario)?;
     remove_equal_entries(&mut value, &to_value(&usual)?);
-    value["name"] = plan.name.clone().into();
+    value["name"] = scenario.name.clone().into();
     value.serialize(serializer)
 }
 

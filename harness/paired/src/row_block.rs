@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::file_system::{folder_in_memory, log_folder};
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_load::load::burn;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_owned::Temporary;
@@ -143,7 +143,12 @@ pub fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, Run
 }
 
 /// Runs an open loop at this rate on a fresh cluster, in the same way as any scenario.
-pub fn open_loop(job: &Job, rate_per_s: f64, length: Duration, folder: &Path) -> Result<Row, RunError> {
+pub fn open_loop(
+    job: &Job,
+    rate_per_s: f64,
+    length: Duration,
+    folder: &Path,
+) -> Result<ScenarioResult, RunError> {
     measure_open(job, rate_per_s, length.mul_f64(WARM_UP_SHARE), length, folder)
 }
 

@@ -322,7 +322,7 @@ impl<'a> CalibratedBlocks<'a> {
 mod tests {
     use std::os::unix::fs::PermissionsExt;
 
-    use consensus_bench_data::plan::Plan;
+    use consensus_bench_data::scenario::Scenario;
     use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL};
 
     use super::*;
@@ -345,7 +345,7 @@ mod tests {
         });
         PairedComparison {
             name: name.into(),
-            cluster: Plan::named(BLOCK_SCENARIO),
+            cluster: Scenario::named(BLOCK_SCENARIO),
             load: ComparisonLoad::Timed(LoadKind::Closed { clients: 1 }),
             quantities: vec![BlockQuantity::CPU.with_min_tolerance(0.03)],
             base,

@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::job_process::JobProcess;
@@ -19,7 +19,7 @@ pub fn run_in_turns(
     jobs: &[(String, Job)],
     folder: &Path,
     progress: &Progress,
-    mut keep: impl FnMut(usize, Row),
+    mut keep: impl FnMut(usize, ScenarioResult),
 ) {
     let mut listed = Vec::new();
     let mut children = Vec::new();
@@ -30,7 +30,7 @@ pub fn run_in_turns(
     }
     progress.step("starting all clusters");
     children.iter_mut().for_each(JobProcess::wait);
-    let seed = jobs.first().map_or(0, |(_, job)| job.plan.seed);
+    let seed = jobs.first().map_or(0, |(_, job)| job.scenario.seed);
     for round in 0.. {
         for index in order(children.len(), round, seed) {
             let child = &mut children[index];

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_process::child::{ChildError, ask};
 use consensus_bench_run::workloads::{CodePath, Costs, PLAIN_SEED, Workload, WorkloadOutcome};
 
@@ -149,8 +149,8 @@ impl Surveyed {
         let is_suspect = head.cpu_ns > SUSPECT_FACTOR * base.cpu_ns;
         let runs = (BLOCK_TIME.as_nanos() as u64).div_ceil(whole_ns).min(MAX_RUNS);
         let (path, cluster) = match &self.workload {
-            Workload::Path(path) => (Some(path.name), Plan::named(path.name)),
-            Workload::Scenario(plan) => (None, (**plan).clone()),
+            Workload::Path(path) => (Some(path.name), Scenario::named(path.name)),
+            Workload::Scenario(scenario) => (None, (**scenario).clone()),
         };
         Some(PairedComparison {
             name: self.workload.row(&sides[HEAD].protocol),

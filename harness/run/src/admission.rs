@@ -1,4 +1,4 @@
-//! Turns plans into jobs, one for every protocol of a suite under every plan, and checks them before anything starts.
+//! Turns scenarios into jobs, one for every protocol of a suite under every scenario, and checks them before anything starts.
 
 mod manner;
 
@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use consensus_bench_data::machine::{free_memory_bytes, shared_memory_bytes};
-use consensus_bench_data::plan::{Placement, Plan, Work};
-use consensus_bench_data::results::NO_OP;
-use consensus_bench_data::row::Refused;
+use consensus_bench_data::results::{NO_OP, Refused};
+use consensus_bench_data::scenario::{Placement, Scenario, Work};
 
 use crate::job::{Job, Limits};
 use crate::place::{is_program, is_server};
@@ -22,51 +21,50 @@ const PROCESS_BYTES: f64 = 4e6;
 /// The share of the free memory that parallel jobs may be expected to fill. The rest is for what their estimates miss.
 const PARALLEL_SHARE: f64 = 0.5;
 
-/// Returns a job for every protocol under every plan, ordered by plan. Jobs use the plan's place, and a plan with reads
+/// Returns a job for every protocol under every scenario, ordered by scenario. Jobs use the scenario's place, and a scenario with reads
 /// gets a job for each read mode. A size, payload or setting is an error if no protocol supports it. Otherwise
 /// the [`Admission`] refuses the jobs that lack it.
-pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>, SuiteError> {
+pub fn jobs_of(suite: &Suite, scenarios: &[Scenario], limits: Limits) -> Result<Vec<Job>, SuiteError> {
     let mut jobs = Vec::new();
-    for plan in plans {
-        let of_plan: Vec<_> =
-            suite_for(suite, plan)?.all().iter().map(|one| job_of(one, plan, limits)).collect();
-        of_plan
+    for scenario in scenarios {
+        let of_scenario: Vec<_> =
+            suite_for(suite, scenario)?.all().iter().map(|one| job_of(one, scenario, limits)).collect();
+        of_scenario
             .iter()
             .map(Job::check_support)
             .reduce(|first, next| first.or_else(|error| next.or(Err(error))))
             .transpose()?;
-        jobs.extend(of_plan);
+        jobs.extend(of_scenario);
     }
     Ok(jobs)
 }
 
-/// Returns the protocol that measures the instrument's floor beside a suite's protocols, or `None` if the plan has no such
+/// Returns the protocol that measures the instrument's floor beside a suite's protocols, or `None` if the scenario has no such
 /// row.
-pub fn floor_of<'a>(suite: &'a Suite, plan: &Plan) -> Option<&'a Registration> {
-    let is_here = |one: &Registration| {
-        !is_server(&*one.protocol) && !is_program(&*one.protocol) && one.place().is_none()
-    };
-    let is_wanted = has_floor(plan) && suite.all().iter().any(is_here);
+pub fn floor_of<'a>(suite: &'a Suite, scenario: &Scenario) -> Option<&'a Registration> {
+    let is_here =
+        |one: &Registration| !is_server(&*one.protocol) && !is_program(&*one.protocol) && one.place.is_none();
+    let is_wanted = has_floor(scenario) && suite.all().iter().any(is_here);
     suite.get(NO_OP).ok().filter(|_| is_wanted)
 }
 
-/// Returns whether the plan's table has a row for the instrument's floor, which requires a constant load in this
+/// Returns whether the scenario's table has a row for the instrument's floor, which requires a constant load in this
 /// process.
-fn has_floor(plan: &Plan) -> bool {
-    matches!(plan.work, Work::Load | Work::Latency | Work::Resources)
-        && plan.phases.iter().all(|phase| phase.ramp.is_none())
-        && plan.hooks.is_empty()
-        && plan.read_percent.is_none()
-        && plan.placement == Placement::default()
+fn has_floor(scenario: &Scenario) -> bool {
+    matches!(scenario.work, Work::Load | Work::Latency | Work::Resources)
+        && scenario.phases.iter().all(|phase| phase.ramp.is_none())
+        && scenario.hooks.is_empty()
+        && scenario.read_percent.is_none()
+        && scenario.placement == Placement::default()
 }
 
-/// Returns the suite adapted to a plan's place, reads and hosts.
-pub fn suite_for(suite: &Suite, plan: &Plan) -> Result<Suite, SuiteError> {
-    let mut suite = plan.placement.place.map_or(Ok(suite.clone()), |place| suite.at(place))?;
-    if let Some(percent) = plan.read_percent {
+/// Returns the suite adapted to a scenario's place, reads and hosts.
+pub fn suite_for(suite: &Suite, scenario: &Scenario) -> Result<Suite, SuiteError> {
+    let mut suite = scenario.placement.place.map_or(Ok(suite.clone()), |place| suite.at(place))?;
+    if let Some(percent) = scenario.read_percent {
         suite = suite.reading(percent)?;
     }
-    Ok(suite.on_hosts(plan.placement.hosts.as_deref()))
+    Ok(suite.on_hosts(scenario.placement.hosts.as_deref()))
 }
 
 /// The jobs of a run, divided into admitted and refused jobs.
@@ -135,7 +133,11 @@ impl Admission {
     }
 
     fn refuse(&mut self, job: &Job, reason: String) {
-        self.refused.push(Refused { scenario: job.plan.name.clone(), protocol: job.name.clone(), reason });
+        self.refused.push(Refused {
+            scenario: job.scenario.name.clone(),
+            protocol: job.name.clone(),
+            reason,
+        });
     }
 
     /// Returns the needs of jobs that run in parallel, and lowers the number of threads until the largest jobs fit together.
@@ -154,9 +156,9 @@ impl Admission {
     /// before a request, which would favour libraries over the other rows of their table.
     fn equalize_spinning(&mut self) {
         let elsewhere = self.admitted.iter().filter(|(_, job)| !job.is_in_this_process());
-        let sleeping: BTreeSet<_> = elsewhere.map(|(_, job)| job.plan.name.clone()).collect();
+        let sleeping: BTreeSet<_> = elsewhere.map(|(_, job)| job.scenario.name.clone()).collect();
         for (_, job) in &mut self.admitted {
-            job.may_spin &= !sleeping.contains(&job.plan.name);
+            job.may_spin &= !sleeping.contains(&job.scenario.name);
         }
     }
 

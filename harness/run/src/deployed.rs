@@ -5,28 +5,27 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::plan::Plans;
-use consensus_bench_data::plan::{Deployment, Plan};
-use consensus_bench_data::scenario::usual_profile;
+use consensus_bench_data::scenario::{Deployment, Scenario, Scenarios, usual_profile};
 use consensus_bench_data::topology::{self, Topology};
 use consensus_bench_load::command_maker::CommandMaker;
 use protocol_core::simulation::Machines;
 use protocol_core::{Costs, LaunchError, Protocol, Simulation, SimulationSpec};
 
-/// Returns the protocol to use in virtual time, placed on the machines of the plan's deployment if it has one.
-pub(crate) fn deployed(protocol: Arc<dyn Protocol>, plan: &Plan) -> Arc<dyn Protocol> {
-    let Some(deployment) = plan.deployment.clone() else { return protocol };
-    let topology = plan.work.topologies().first().and_then(|name| topology::resolve(name).ok());
-    Arc::new(DeployedProtocol { protocol, deployment, topology, payload_bytes: plan.payload_bytes })
+/// Returns the protocol to use in virtual time, placed on the machines of the scenario's deployment if it has one.
+pub(crate) fn deployed(protocol: Arc<dyn Protocol>, scenario: &Scenario) -> Arc<dyn Protocol> {
+    let Some(deployment) = scenario.deployment.clone() else { return protocol };
+    let topology = scenario.work.topologies().first().and_then(|name| topology::resolve(name).ok());
+    Arc::new(DeployedProtocol { protocol, deployment, topology, payload_bytes: scenario.payload_bytes })
 }
 
 /// Returns a hint to append to the reason for a failure. Timeouts are not lengthened for faults or for a topology's
 /// links, so a backlog may outlast them.
 /// A built-in scenario gets no hint, because users can't change it.
-pub(crate) fn hint_after_failure(plan @ Plan { deployment, work, .. }: &Plan) -> &'static str {
+pub(crate) fn hint_after_failure(scenario @ Scenario { deployment, work, .. }: &Scenario) -> &'static str {
     let is_built_in = |preset: &str| {
-        Plans::of_profile(preset)
-            .is_ok_and(|plans| plans.all.iter().any(|one| one.name == plan.name && one.about == plan.about))
+        Scenarios::of_profile(preset).is_ok_and(|scenarios| {
+            scenarios.all.iter().any(|one| one.name == scenario.name && one.about == scenario.about)
+        })
     };
     let has_limited_links =
         |name: &str| topology::resolve(name).is_ok_and(|topology| topology.bandwidth_bytes_per_s.is_some());

@@ -13,7 +13,7 @@ use hdrhistogram::serialization::interval_log::{
 use hdrhistogram::serialization::{Deserializer, Serializer, V2DeflateSerializer};
 
 use consensus_bench_data::files::{FileError, write_atomically};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_load::load::{IntervalRecord, PhaseRecord, Recorder};
 use thiserror::Error;
 
@@ -52,7 +52,11 @@ pub enum LogError {
 }
 
 /// Reads and merges the histograms with this tag of all measured phases of a row, whose logs are in `folder`.
-pub fn read_measured(row: &Row, folder: &Path, tag: &str) -> Result<Option<Histogram<u64>>, LogError> {
+pub fn read_measured(
+    row: &ScenarioResult,
+    folder: &Path,
+    tag: &str,
+) -> Result<Option<Histogram<u64>>, LogError> {
     let mut all: Option<Histogram<u64>> = None;
     for file in row.measured_phases().filter_map(|phase| phase.histograms.get(tag)) {
         let path = folder.join(file);
@@ -93,7 +97,7 @@ pub fn read(path: &Path, tag: &str) -> Result<Option<Histogram<u64>>, LogError> 
 }
 
 /// Returns the merged histogram of `read_measured` in the text encoding of a log line.
-pub fn read_encoded(row: &Row, folder: &Path, tag: &str) -> Result<Option<String>, LogError> {
+pub fn read_encoded(row: &ScenarioResult, folder: &Path, tag: &str) -> Result<Option<String>, LogError> {
     let Some(histogram) = read_measured(row, folder, tag)? else { return Ok(None) };
     let mut bytes = Vec::new();
     let encoded = V2DeflateSerializer::new().serialize(&histogram, &mut bytes);

@@ -8,8 +8,7 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::scenario::Hooks;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
@@ -59,7 +58,7 @@ pub enum HookError {
 
 /// Runs the commands before a job, in order, until one fails.
 pub fn before(job: &Job, folder: &Path, verbosity: Verbosity) -> Result<(), HookError> {
-    let hooks = &job.plan.hooks;
+    let hooks = &job.scenario.hooks;
     hooks.pre.iter().try_for_each(|command| {
         run("pre", command, hooks, &interrupt::requested, printer("pre", verbosity), |process| {
             set_environment(process, job, folder);
@@ -72,10 +71,10 @@ pub fn after(
     job: &Job,
     folder: &Path,
     results: &Path,
-    row: &Row,
+    row: &ScenarioResult,
     verbosity: Verbosity,
 ) -> Result<(), HookError> {
-    let hooks = &job.plan.hooks;
+    let hooks = &job.scenario.hooks;
     let outcome = match &row.outcome {
         Outcome::Completed => "completed",
         Outcome::Interrupted => "interrupted",
@@ -108,7 +107,7 @@ fn printer(when: &'static str, verbosity: Verbosity) -> impl FnMut(&str) + Send 
 fn set_environment(process: &mut Command, job: &Job, folder: &Path) {
     process
         .env("CONSENSUS_BENCH_RUN_FOLDER", folder)
-        .env("CONSENSUS_BENCH_SCENARIO", &job.plan.name)
+        .env("CONSENSUS_BENCH_SCENARIO", &job.scenario.name)
         .env("CONSENSUS_BENCH_PROTOCOL", &job.name)
         .env("CONSENSUS_BENCH_ROW", job.id());
 }

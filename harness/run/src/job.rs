@@ -1,26 +1,24 @@
-//! The unit that is run: a protocol under a plan, with its settings and limits.
+//! The unit that is run: a protocol under a scenario, with its settings and limits.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use protocol_core::{Protocol, patient};
 
-/// One protocol under one plan. [`job_of`](crate::settle::job_of) creates it.
+/// One protocol under one scenario. [`job_of`](crate::settle::job_of) creates it.
 #[derive(Clone)]
 pub struct Job {
     /// The name under which the protocol runs.
     pub name: String,
-    /// The protocol. In virtual time it runs on the machines of the plan's deployment.
+    /// The protocol. In virtual time it runs on the machines of the scenario's deployment.
     pub protocol: Arc<dyn Protocol>,
-    /// The plan, [settled](crate::settle) for the protocol.
-    pub plan: Plan,
+    /// The scenario, [settled](crate::settle) for the protocol.
+    pub scenario: Scenario,
     /// The values of the protocol's tunables.
     pub settings: BTreeMap<String, f64>,
-    /// The values of the settings that differ between the jobs of this protocol and plan, each as `NAME=VALUE`.
+    /// The values of the settings that differ between the jobs of this protocol and scenario, each as `NAME=VALUE`.
     pub variant: Vec<String>,
     /// The time limits for the cluster.
     pub limits: Limits,
@@ -31,14 +29,15 @@ pub struct Job {
 impl Job {
     /// Returns the job's id: `scenario/protocol`, followed by its variant.
     pub fn id(&self) -> String {
-        [&[self.plan.name.clone(), self.name.clone()], &self.variant[..]].concat().join("/")
+        [&[self.scenario.name.clone(), self.name.clone()], &self.variant[..]].concat().join("/")
     }
 }
 
 /// Gives each job the variant that tells it from the other jobs of its protocol and scenario.
 pub fn name_variants(jobs: &mut [Job]) {
     let variant_of = |job: &Job| {
-        let alike = jobs.iter().filter(|other| other.name == job.name && other.plan.name == job.plan.name);
+        let alike =
+            jobs.iter().filter(|other| other.name == job.name && other.scenario.name == job.scenario.name);
         let differs =
             |name: &&String| alike.clone().any(|other| other.settings.get(*name) != job.settings.get(*name));
         let varied = job.settings.iter().filter(|(name, _)| differs(name));
@@ -46,12 +45,6 @@ pub fn name_variants(jobs: &mut [Job]) {
     };
     let variants: Vec<Vec<String>> = jobs.iter().map(variant_of).collect();
     jobs.iter_mut().zip(variants).for_each(|(job, variant)| job.variant = variant);
-}
-
-impl ToInner<Job> for Job {
-    fn to_inner(&self) -> Cow<'_, Job> {
-        Cow::Borrowed(self)
-    }
 }
 
 /// The time limits after which a cluster counts as hung. The defaults are longer on a [busy machine](patient).

@@ -3,7 +3,7 @@
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 pub mod admission;
-/// Measured blocks and the open loop. They are for the crates of the harness, and not exported to programs.
+/// Measured blocks and the open loop.
 pub mod block {
     pub use crate::run::block::*;
     pub use crate::run::core_use::CoreUse;
@@ -16,7 +16,7 @@ pub mod control;
 pub mod costs;
 mod deployed;
 pub mod families;
-/// Estimated durations. They are for the crates of the harness, and not exported to programs.
+/// Estimated durations.
 pub mod duration {
     pub use crate::run::duration::Estimator;
 }
@@ -25,12 +25,12 @@ pub mod histogram_log;
 pub mod hooks;
 pub mod host;
 pub mod job;
-/// Jobs in child processes. They are for the crates of the harness, and not exported to programs.
+/// Jobs in child processes.
 pub mod job_process {
     pub use crate::run::job_process::{JobPart, JobProcess, JobResponse};
     pub use crate::run::own_memory::{MemoryPart, OwnMemory};
 }
-/// Long-life runs. They are for the crates of the harness, and not exported to programs.
+/// Long-life runs.
 pub mod life {
     pub use crate::run::life::{Life, Pause, simulated_life};
 }
@@ -39,7 +39,6 @@ pub mod measure;
 pub mod measured_part;
 pub mod place;
 pub mod reading;
-pub mod released;
 pub mod resources;
 pub mod run;
 pub mod safety;

@@ -16,13 +16,14 @@ use crate::suite::Suite;
 pub fn survey_hosts(
     suite: &Suite,
     place: Place,
+    host_list: Option<&str>,
     folder: Option<&Path>,
     lasts: Duration,
 ) -> io::Result<Survey> {
     // Prefer a library, which is part of this program, because a host may not have any server installed yet.
     let known = suite.all().iter().find(|one| !is_server(&*one.protocol)).or(suite.all().first());
     let question = json!({ "part": "host", "protocol": known.map(|one| &one.name) }).to_string();
-    survey(&hosts::resolve(place, None)?, &host_agent(question), folder, lasts)
+    survey(&hosts::resolve(place, host_list)?, &host_agent(question), folder, lasts)
 }
 
 /// The request to a child process to run one replica.

@@ -1,6 +1,6 @@
-//! Decides whether one cluster under a load without faults, as trials and profiles use it, represents a plan.
+//! Decides whether one cluster under a load without faults, as trials and profiles use it, represents a scenario.
 
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::Work;
 
 /// Returns the reason, with a remedy, why one cluster under a load without faults does not represent this work, or
 /// `None` if it does. `measurement` names the intended use in the message, as in "a trial".

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::text::{did_you_mean, offer};
 use consensus_bench_load::no_op::{NO_OP, NoOp};
 use consensus_bench_load::reference::{REFERENCE, Reference};
@@ -25,6 +25,8 @@ pub struct Registration {
     pub protocol: Arc<dyn Protocol>,
     /// The values of the protocol's tunables. Missing tunables have their defaults.
     pub settings: BTreeMap<String, f64>,
+    /// The place of the replicas, or `None` if they are threads of this process.
+    pub place: Option<Place>,
     /// The microbenchmarks for the protocol's cryptography. The list is empty if it uses none.
     pub microbenchmarks: Vec<Microbenchmark>,
 }
@@ -150,7 +152,6 @@ struct ProtocolVariant {
     here: Arc<dyn Protocol>,
     flag: Option<FixedFlag>,
     way: Option<ReadMode>,
-    place: Option<Place>,
 }
 
 impl ProtocolVariant {
@@ -161,12 +162,11 @@ impl ProtocolVariant {
         place: Option<Place>,
     ) -> ProtocolVariant {
         let mut variant = ProtocolVariant {
-            registration: base.clone(),
+            registration: Registration { place, ..base.clone() },
             base: base.name.clone(),
             here: base.protocol.clone(),
             flag,
             way: way.cloned(),
-            place,
         };
         let name = variant.name_without_place();
         variant.registration.name = place.map_or(name.clone(), |place| place.name_of(&name));
@@ -186,7 +186,7 @@ impl ProtocolVariant {
 
     /// Makes the variant's replicas run at its place, on these hosts.
     fn place_on_hosts(&mut self, hosts: Option<&str>) {
-        if let Some(place) = self.place {
+        if let Some(place) = self.registration.place {
             self.registration.protocol =
                 protocol_at(place, hosts.map(String::from), &self.name_without_place(), &self.here);
         }
@@ -199,7 +199,7 @@ impl ProtocolVariant {
         self.base == other.base
             && same_flag
             && same_way
-            && other.place.is_none_or(|place| self.place == Some(place))
+            && other.registration.place.is_none_or(|place| self.registration.place == Some(place))
     }
 }
 
@@ -227,7 +227,7 @@ impl Suite {
         }
         Settings::checked(settings.clone(), &protocol.descriptor())?;
         let registration =
-            Registration { name: name.into(), protocol, settings, microbenchmarks: Vec::new() };
+            Registration { name: name.into(), protocol, settings, place: None, microbenchmarks: Vec::new() };
         let descriptor = registration.protocol.descriptor();
         let ways = read_modes(&descriptor);
         let is_of_way = |name: &str| ways.iter().any(|way| way.settings.contains_key(name));
@@ -254,7 +254,7 @@ impl Suite {
         let settings = BTreeMap::new();
         let microbenchmarks = Vec::new();
         self.variants.push(ProtocolVariant::new(
-            &Registration { name, protocol, settings, microbenchmarks },
+            &Registration { name, protocol, settings, place: None, microbenchmarks },
             None,
             None,
             None,
@@ -300,7 +300,9 @@ impl Suite {
 
     /// Returns the suite with replicas on these hosts, for places that take a host list.
     pub(crate) fn on_hosts(mut self, hosts: Option<&str>) -> Suite {
-        for variant in self.variants.iter_mut().filter(|variant| hosts.is_some() && variant.place.is_some()) {
+        for variant in
+            self.variants.iter_mut().filter(|variant| hosts.is_some() && variant.registration.place.is_some())
+        {
             variant.place_on_hosts(hosts);
             let same = self.registered.iter_mut().filter(|one| one.name == variant.registration.name);
             same.for_each(|one| one.protocol = variant.registration.protocol.clone());
@@ -345,11 +347,11 @@ impl Suite {
         let mut reading = Suite { registered: Vec::new(), ..self.clone() };
         for known in &self.registered {
             let asked = self.variant(&known.name)?;
-            for variant in self
-                .variants
-                .iter()
-                .filter(|one| one.is_covered_by(asked) && one.place == asked.place && one.flag == asked.flag)
-            {
+            for variant in self.variants.iter().filter(|one| {
+                one.is_covered_by(asked)
+                    && one.registration.place == asked.registration.place
+                    && one.flag == asked.flag
+            }) {
                 let Some(way) = &variant.way else { continue };
                 let mut one = variant.registration.clone();
                 one.settings.extend(way.with_reads(percent));
@@ -410,14 +412,14 @@ impl Suite {
         Ok(self)
     }
 
-    /// Describes the skipped cluster sizes of one plan.
+    /// Describes the skipped cluster sizes of one scenario.
     #[doc(hidden)]
-    pub fn sizes_left_out_of(&self, plan: &Plan) -> Vec<String> {
+    pub fn sizes_left_out(&self, scenario: &Scenario) -> Vec<String> {
         let mut lines = Vec::new();
         for one in &self.registered {
             let protocol = one.protocol.descriptor();
             let (fit, too_large): (Vec<usize>, Vec<usize>) =
-                plan.sizes().into_iter().partition(|&size| protocol.fits(protocol.size_for(size)));
+                scenario.sizes().into_iter().partition(|&size| protocol.fits(protocol.size_for(size)));
             let too_large: Vec<String> = too_large.iter().map(usize::to_string).collect();
             if !fit.is_empty() && !too_large.is_empty() {
                 let name = &one.name;
@@ -425,7 +427,7 @@ impl Suite {
                 let which = too_large.join(", ");
                 lines.push(format!(
                     "{}/{name}: skipping {which} replicas: the protocol supports at most {most}",
-                    plan.name
+                    scenario.name
                 ));
             }
         }

@@ -4,7 +4,7 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 
-use super::args::{BenchArgs, CriterionFlags};
+use super::args::BenchArgs;
 use super::closed::{MEASUREMENT_TIME, WARM_UP_TIME};
 use super::target_scenario::TargetScenario;
 use crate::session::Agenda;
@@ -19,22 +19,17 @@ const RESPONSES_OF_LOOP: f64 = 100.0;
 const CAPACITY_PROBE_S: f64 = 1.0;
 
 /// Adds a step for each benchmark of a scenario that Criterion times, or that is profiled.
-pub(super) fn add_timed(
-    agenda: &mut Agenda,
-    scenario: &TargetScenario,
-    args: &BenchArgs,
-    flags: &CriterionFlags,
-) {
+pub(super) fn add_timed(agenda: &mut Agenda, scenario: &TargetScenario, args: &BenchArgs) {
     for protocol in scenario.suite.all() {
         for id in scenario.timed_ids(protocol, args) {
-            let mut seconds = flags.sampling_s(WARM_UP_TIME, MEASUREMENT_TIME) + ANALYSIS_S;
-            let job = job_of(protocol, &scenario.plan, Limits::default());
+            let mut seconds = args.sampling_s(WARM_UP_TIME, MEASUREMENT_TIME) + ANALYSIS_S;
+            let job = job_of(protocol, &scenario.scenario, Limits::default());
             if let Some(path) = scenario.timed_path() {
                 seconds += MIN_PATH_RUNS * agenda.estimator.path_s(&job);
-                if flags.wants_growth(args) {
+                if args.wants_growth() {
                     agenda.add_growth(path, protocol);
                 }
-            } else if !job.plan.work.is_virtual() {
+            } else if !job.scenario.work.is_virtual() {
                 let estimator = &mut agenda.estimator;
                 seconds += estimator.start_s(&job) + RESPONSES_OF_LOOP * estimator.commit_s(&job, 1);
             }
@@ -46,6 +41,6 @@ pub(super) fn add_timed(
 /// Adds the steps of those jobs that can run. `is_scaled` says whether their loads are scaled to each protocol.
 pub(super) fn add_rows(agenda: &mut Agenda, mut jobs: Vec<(String, Job)>, is_scaled: bool) {
     jobs.retain(|(_, job)| job.check_support().is_ok() && job.refusal().is_none());
-    let is_probed = |job: &Job| is_scaled && job.plan.phases.iter().any(|phase| phase.ramp.is_some());
+    let is_probed = |job: &Job| is_scaled && job.scenario.phases.iter().any(|phase| phase.ramp.is_some());
     agenda.add_jobs(&jobs, |job, _| if is_probed(job) { CAPACITY_PROBE_S } else { 0.0 });
 }

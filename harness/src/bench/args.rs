@@ -67,34 +67,71 @@ pub struct BenchArgs {
     pub list: bool,
     /// Whether to only profile the benchmarks.
     pub profile: bool,
+    /// Whether `--verbose` was given.
+    pub(super) verbose: bool,
+    /// Whether `--quiet` was given.
+    pub(super) quiet: bool,
+    /// Whether `--output-format` was given, which means that a program reads Criterion's output.
+    pub(super) has_format: bool,
+    /// Whether the results stay out of the history and of Criterion's baseline.
+    pub(super) discards_samples: bool,
+    /// The baseline that is compared instead of new measurements.
+    pub(super) load_baseline: Option<String>,
+    /// The length of each profile, in seconds.
+    pub(super) profile_s: Option<f64>,
+    /// The times of `--warm-up-time` and `--measurement-time`, in seconds.
+    pub(super) warm_up_s: Option<f64>,
+    pub(super) measurement_s: Option<f64>,
+    /// The first flag that acts only on the closed loops that Criterion times.
+    pub(super) for_closed_loops: Option<String>,
+    pub(super) preferences: Preferences,
 }
 
 /// The environment variable that holds the baseline flag hidden from Criterion.
 const BASELINE_VARIABLE: &str = "CONSENSUS_BENCH_HIDDEN_BASELINE";
 
 impl BenchArgs {
-    /// Parses this process's flags. Exits with an error message if they are invalid.
+    /// Parses this process's flags. Exits with an error message if Criterion would panic on one.
     pub fn from_env() -> Self {
         let hidden = std::env::var(BASELINE_VARIABLE).ok();
         Self::parse(std::env::args().skip(1).chain(hidden)).unwrap_or_else(|error| {
-            note!("error: {}", describe_filter_error(&error));
+            note!("error: {error}");
             std::process::exit(i32::from(EXIT_USAGE))
         })
     }
 
     /// Reads the flags of a bench target, without the program's name.
-    pub fn parse(arguments: impl IntoIterator<Item = String>) -> Result<Self, regex::Error> {
+    pub(super) fn parse(arguments: impl IntoIterator<Item = String>) -> Result<Self, String> {
         let mut args = BenchArgs::default();
         let mut filter = None;
         let mut exact = false;
         let mut bench = false;
         let mut ignored = false;
         for (flag, value) in pair_flags(arguments) {
+            check_value(&flag, value.as_deref().unwrap_or_default())?;
+            let number = value.as_ref().and_then(|value| value.parse().ok());
+            if FOR_CLOSED_LOOPS.contains(&flag.as_str()) {
+                args.for_closed_loops.get_or_insert(flag.clone());
+            }
             match flag.as_str() {
                 "-s" | "--save-baseline" => args.save_baseline = value,
                 "-b" | "--baseline" => args.baseline = value,
                 "--baseline-lenient" => (args.baseline, args.lenient) = (value, true),
-                "--profile-time" => args.profile = true,
+                "-v" | "--verbose" => args.verbose = true,
+                "--quiet" => args.quiet = true,
+                "--output-format" => args.has_format = true,
+                "--discard-baseline" => args.discards_samples = true,
+                "--load-baseline" => args.load_baseline = value,
+                "--profile-time" => (args.profile, args.profile_s) = (true, number),
+                "--warm-up-time" => args.warm_up_s = number,
+                "--measurement-time" => args.measurement_s = number,
+                "--noise-threshold" => args.preferences.rules.tolerance = number,
+                "--significance-level" => args.preferences.rules.significance = number,
+                "-n" | "--noplot" => args.preferences.has_no_pages = true,
+                "-c" | "--color" | "--colour" => {
+                    args.preferences.colours =
+                        value.filter(|value| value != "auto").map(|value| value == "always");
+                }
                 "--test" => args.test = true,
                 "--list" => args.list = true,
                 "--exact" => exact = true,
@@ -111,10 +148,33 @@ impl BenchArgs {
             // nothing. Test runners such as nextest skip everything that is listed under this flag.
             _ if ignored => args.exact = Some(String::new()),
             Some(id) if exact => args.exact = Some(id),
-            Some(pattern) => args.filter = Some(Regex::new(&pattern)?),
+            Some(pattern) => {
+                args.filter = Some(Regex::new(&pattern).map_err(|error| describe_filter_error(&error))?)
+            }
             None => {}
         }
         Ok(args)
+    }
+
+    /// Returns the seconds for which Criterion runs a benchmark that has these default times.
+    pub(super) fn sampling_s(&self, warm_up: Duration, measurement: Duration) -> f64 {
+        let warm_up_s = self.warm_up_s.unwrap_or(warm_up.as_secs_f64());
+        self.profile_s.unwrap_or(warm_up_s + self.measurement_s.unwrap_or(measurement.as_secs_f64()))
+    }
+
+    /// Returns the amount of progress output. A test or a list has none.
+    pub(super) fn verbosity(&self) -> Verbosity {
+        if self.quiet || self.list || self.test && !self.verbose {
+            Verbosity::Quiet
+        } else {
+            Verbosity::Normal
+        }
+    }
+
+    /// Returns whether the growth of timed workloads is measured. A comparison judges the largest size, and another format is
+    /// for a program to read.
+    pub(super) fn wants_growth(&self) -> bool {
+        !(self.test || self.list || self.profile || self.has_format) && self.baseline.is_none()
     }
 
     /// Returns whether the filter selects the benchmark `id`.
@@ -136,91 +196,6 @@ fn describe_filter_error(error: &regex::Error) -> String {
     let cause = text.lines().last().unwrap_or_default();
     let cause = cause.strip_prefix("error: ").unwrap_or(cause);
     format!("the filter is not a regular expression: {cause}; escape a special character with `\\`")
-}
-
-/// Criterion's other flags, which [`BenchArgs`] can't hold because it is released.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct CriterionFlags {
-    /// Whether `--verbose` was given.
-    pub(super) verbose: bool,
-    /// Whether `--quiet` was given.
-    pub(super) quiet: bool,
-    /// Whether `--output-format` was given, which means that a program reads Criterion's output.
-    pub(super) has_format: bool,
-    /// Whether the results stay out of the history and of Criterion's baseline.
-    pub(super) discards_samples: bool,
-    /// The baseline that is compared instead of new measurements.
-    pub(super) load_baseline: Option<String>,
-    /// The length of each profile, in seconds.
-    pub(super) profile_s: Option<f64>,
-    /// The times of `--warm-up-time` and `--measurement-time`, in seconds.
-    warm_up_s: Option<f64>,
-    measurement_s: Option<f64>,
-    /// The first flag that acts only on the closed loops that Criterion times.
-    pub(super) for_closed_loops: Option<String>,
-    pub(super) preferences: Preferences,
-}
-
-impl CriterionFlags {
-    /// Parses this process's flags. Exits with an error message if Criterion would panic on one.
-    pub(super) fn from_env() -> CriterionFlags {
-        CriterionFlags::parse(std::env::args().skip(1)).unwrap_or_else(|error| {
-            note!("error: {error}");
-            std::process::exit(i32::from(EXIT_USAGE))
-        })
-    }
-
-    /// Returns the seconds for which Criterion runs a benchmark that has these default times.
-    pub(super) fn sampling_s(&self, warm_up: Duration, measurement: Duration) -> f64 {
-        let warm_up_s = self.warm_up_s.unwrap_or(warm_up.as_secs_f64());
-        self.profile_s.unwrap_or(warm_up_s + self.measurement_s.unwrap_or(measurement.as_secs_f64()))
-    }
-
-    /// Returns the amount of progress output. A test or a list has none.
-    pub(super) fn verbosity(&self, args: &BenchArgs) -> Verbosity {
-        if self.quiet || args.list || args.test && !self.verbose {
-            Verbosity::Quiet
-        } else {
-            Verbosity::Normal
-        }
-    }
-
-    /// Returns whether the growth of timed workloads is measured. A comparison judges the largest size, and another format is
-    /// for a program to read.
-    pub(super) fn wants_growth(&self, args: &BenchArgs) -> bool {
-        !(args.test || args.list || args.profile || self.has_format) && args.baseline.is_none()
-    }
-
-    fn parse(arguments: impl IntoIterator<Item = String>) -> Result<CriterionFlags, String> {
-        let mut flags = CriterionFlags::default();
-        for (flag, value) in pair_flags(arguments) {
-            check_value(&flag, value.as_deref().unwrap_or_default())?;
-            let number = value.as_ref().and_then(|value| value.parse().ok());
-            let rules = &mut flags.preferences.rules;
-            match flag.as_str() {
-                "-v" | "--verbose" => flags.verbose = true,
-                "--quiet" => flags.quiet = true,
-                "--output-format" => flags.has_format = true,
-                "--discard-baseline" => flags.discards_samples = true,
-                "--load-baseline" => flags.load_baseline = value,
-                "--profile-time" => flags.profile_s = number,
-                "--warm-up-time" => flags.warm_up_s = number,
-                "--measurement-time" => flags.measurement_s = number,
-                "--noise-threshold" => rules.tolerance = number,
-                "--significance-level" => rules.significance = number,
-                "-n" | "--noplot" => flags.preferences.has_no_pages = true,
-                "-c" | "--color" | "--colour" => {
-                    flags.preferences.colours =
-                        value.filter(|value| value != "auto").map(|value| value == "always");
-                }
-                _ => {}
-            }
-            if FOR_CLOSED_LOOPS.contains(&flag.as_str()) {
-                flags.for_closed_loops.get_or_insert(flag);
-            }
-        }
-        Ok(flags)
-    }
 }
 
 /// Refuses a value that Criterion parses and then panics on.
@@ -353,8 +328,12 @@ mod tests {
 
     #[test]
     fn other_flags_are_parsed_in_any_position() {
-        let parse = |line: &str| CriterionFlags::parse(line.split_whitespace().map(String::from)).unwrap();
-        assert_eq!(parse("--bench --colour auto openraft"), CriterionFlags::default());
+        let parse = |line: &str| BenchArgs::parse(line.split_whitespace().map(String::from)).unwrap();
+        let plain = parse("--bench --colour auto openraft");
+        assert_eq!(
+            format!("{:?}", BenchArgs { filter: None, ..plain }),
+            format!("{:?}", BenchArgs::default())
+        );
         let all = parse(
             "--output-format=bencher --load-baseline old --quick --significance-level 0.05 --baseline x",
         );
@@ -384,7 +363,7 @@ mod tests {
         assert!(error.is_ok(), "an id is taken as it is");
         let error = BenchArgs::parse(["--bench", "raft("].map(String::from)).unwrap_err();
         assert_eq!(
-            describe_filter_error(&error),
+            error,
             "the filter is not a regular expression: unclosed group; escape a special character with `\\`"
         );
     }

@@ -7,7 +7,7 @@ use std::process::exit;
 use std::time::{Duration, SystemTime};
 
 use consensus_bench_data::machine::file_system::log_folder;
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{StepLine, Steps};
 use consensus_bench_process::exit::{EXIT_UNSAFE, final_code, print_violations};
@@ -23,7 +23,7 @@ use criterion::{BenchmarkGroup, BenchmarkId, Criterion, PlottingBackend, Through
 use protocol_core::notices::keep_streams;
 use protocol_core::{Family, Operation, Order};
 
-use super::args::{BenchArgs, CriterionFlags, hide_baseline_from_criterion};
+use super::args::{BenchArgs, hide_baseline_from_criterion};
 use super::aside::OutputCapture;
 use super::profiler::{PprofProfiler, count_commits};
 use super::samples::{SampleStore, is_under_cargo_criterion, report_page};
@@ -31,7 +31,7 @@ use super::test_flags;
 use super::times::{LoopTiming, PathTiming, times_table};
 use crate::session::Session;
 
-/// The default times of Criterion's benchmarks.
+/// The default times of Criterion's benchmarks. They are short, because a closed loop repeats thousands of times per sample.
 pub(super) const WARM_UP_TIME: Duration = Duration::from_millis(300);
 pub(super) const MEASUREMENT_TIME: Duration = Duration::from_secs(1);
 /// The time that one sample may take before the cluster counts as hung.
@@ -39,14 +39,19 @@ pub(super) const SAMPLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of commands in the round that checks the cluster before Criterion times it.
 const PROBE_COMMANDS: u64 = 100;
 
-/// Returns the Criterion instance that all bench targets use, configured from the command line. Its default times are
-/// short, because a closed loop repeats thousands of times per sample.
-pub fn criterion() -> Criterion {
+/// Returns the Criterion instance of bench targets, configured from the command line.
+pub(super) fn criterion() -> Criterion {
     configured_criterion(|criterion| criterion)
 }
 
-/// Runs `benchmarks` with [`criterion()`], and writes Criterion's index page. Criterion panics if it can't print, so its
-/// output is passed on by the harness. Pass the target's exit code through `exit::final_code` afterwards.
+/// Runs `benchmarks` with a Criterion instance that the command line has configured, and writes Criterion's index page.
+/// Criterion panics if it can't print, so its output is passed on by the harness.
+///
+/// ```no_run
+/// consensus_bench::bench::with_criterion(|criterion| {
+///     criterion.bench_function("sum", |bencher| bencher.iter(|| (0..100u64).sum::<u64>()));
+/// });
+/// ```
 pub fn with_criterion(benchmarks: impl FnOnce(&mut Criterion)) {
     let mut criterion = criterion();
     // Progress then reaches the user at once, and not with Criterion's output.
@@ -55,14 +60,12 @@ pub fn with_criterion(benchmarks: impl FnOnce(&mut Criterion)) {
         benchmarks(&mut criterion);
         criterion.final_summary();
     });
-    written_report(&BenchArgs::from_env(), &CriterionFlags::from_env())
-        .iter()
-        .for_each(|page| name_report(page));
+    written_report(&BenchArgs::from_env()).iter().for_each(|page| name_report(page));
 }
 
 /// Returns the index page of Criterion's report, or `None` if these flags write none or a program reads the output.
-pub(super) fn written_report(args: &BenchArgs, flags: &CriterionFlags) -> Option<PathBuf> {
-    let is_wanted = is_measuring(args) && !flags.preferences.has_no_pages && !flags.has_format;
+pub(super) fn written_report(args: &BenchArgs) -> Option<PathBuf> {
+    let is_wanted = is_measuring(args) && !args.preferences.has_no_pages && !args.has_format;
     report_page().filter(|_| is_wanted)
 }
 
@@ -76,7 +79,6 @@ pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion
     test_flags::hide_from_criterion();
     // Validate the flags first, because Criterion panics on a filter that is not a regular expression, and on some values.
     BenchArgs::from_env();
-    CriterionFlags::from_env();
     hide_baseline_from_criterion();
     // Criterion warns that gnuplot is missing before a plotting backend can be chosen.
     let capture = OutputCapture::hide_all().ok();
@@ -99,7 +101,6 @@ pub(super) struct ClosedLoops<'a> {
     pub(super) criterion: Criterion,
     pub(super) samples: SampleStore,
     pub(super) args: &'a BenchArgs,
-    pub(super) criterion_flags: CriterionFlags,
     /// The ids of the loops that were timed.
     pub(super) measured: Vec<[String; 3]>,
     /// The times of the workloads, or `None` if Criterion prints them itself.
@@ -108,11 +109,17 @@ pub(super) struct ClosedLoops<'a> {
 
 impl ClosedLoops<'_> {
     /// Times every protocol in a scenario with each of these numbers of clients, and prints the results.
-    pub(super) fn run(&mut self, session: &mut Session, suite: &Suite, plan: &Plan, clients: &[usize]) {
+    pub(super) fn run(
+        &mut self,
+        session: &mut Session,
+        suite: &Suite,
+        scenario: &Scenario,
+        clients: &[usize],
+    ) {
         let is_measuring = is_measuring(self.args);
-        let shows_output = shows_output(self.args, &self.criterion_flags);
+        let shows_output = shows_output(self.args);
         // All protocols share one group, so that Criterion's pages show them side by side.
-        let mut group = self.criterion.benchmark_group(&plan.name);
+        let mut group = self.criterion.benchmark_group(&scenario.name);
         group.throughput(Throughput::Elements(1));
         let mut times = Vec::new();
         let mut without = Vec::new();
@@ -122,18 +129,18 @@ impl ClosedLoops<'_> {
             // Skip gossip: a closed loop waits for every response, and an update may miss a replica permanently.
             if protocol.protocol.descriptor().order == Order::Set {
                 let id = |clients: &usize| {
-                    format!("{}/{}/{}", plan.name, protocol.name, clients_parameter(*clients))
+                    format!("{}/{}/{}", scenario.name, protocol.name, clients_parameter(*clients))
                 };
                 if clients.iter().any(|clients| self.args.wants(&id(clients))) {
                     without.push(protocol.name.as_str());
                 }
                 continue;
             }
-            let job = job_of(protocol, plan, Limits::default());
+            let job = job_of(protocol, scenario, Limits::default());
             let mut waited = Vec::new();
             for &clients in clients {
                 let parameter = clients_parameter(clients);
-                let id = [plan.name.as_str(), &protocol.name, &parameter];
+                let id = [scenario.name.as_str(), &protocol.name, &parameter];
                 let started = SystemTime::now();
                 let name = id.join("/");
                 let line = self.args.wants(&name).then(|| begin_step(session.steps(), &name, shows_output));
@@ -169,7 +176,7 @@ impl ClosedLoops<'_> {
             disturbed.extend(CoreUse::disturbance(&waited).map(|why| format!("* {}: {why}", protocol.name)));
         }
         run_captured(shows_output, || group.finish());
-        let table = times_table(&plan.name, &times, self.samples.shown_baseline.as_deref());
+        let table = times_table(&scenario.name, &times, self.samples.shown_baseline.as_deref());
         // Criterion's own output already has these numbers.
         if !table.is_empty() && !shows_output {
             say!("{table}");
@@ -194,7 +201,7 @@ impl ClosedLoops<'_> {
 
     /// Writes Criterion's index page, which links to the pages of all benchmarks.
     pub(super) fn finish(&self) {
-        run_captured(shows_output(self.args, &self.criterion_flags), || self.criterion.final_summary());
+        run_captured(shows_output(self.args), || self.criterion.final_summary());
     }
 }
 
@@ -205,8 +212,8 @@ pub(super) fn is_measuring(args: &BenchArgs) -> bool {
 
 /// Returns whether Criterion's own output is shown: in verbose mode, when a program reads it, or when there are no
 /// numbers for a table.
-pub(super) fn shows_output(args: &BenchArgs, criterion_flags: &CriterionFlags) -> bool {
-    criterion_flags.verbose || criterion_flags.has_format || !is_measuring(args)
+pub(super) fn shows_output(args: &BenchArgs) -> bool {
+    args.verbose || args.has_format || !is_measuring(args)
 }
 
 /// Begins the step of one of Criterion's benchmarks, whose output would run into a live line.
@@ -244,7 +251,7 @@ pub(super) fn checked_round(
 
 /// Launches a cluster with its clients, and verifies it with a short round of commands.
 pub(super) fn launch_checked(job: &Job, folder: &Path) -> Result<ClosedStage, String> {
-    let stage = ClosedStage::launch(job, &job.plan, folder).map_err(|error| error.to_string())?;
+    let stage = ClosedStage::start(job, &job.scenario, folder).map_err(|error| error.to_string())?;
     checked_round(&stage, 1, PROBE_COMMANDS, job.limits.start)?;
     Ok(stage)
 }
@@ -258,7 +265,7 @@ pub(super) fn closed_loop(
     clients: usize,
     shows_output: bool,
 ) -> Result<f64, String> {
-    let id = format!("{}/{}/{}", job.plan.name, job.name, clients_parameter(clients));
+    let id = format!("{}/{}/{}", job.scenario.name, job.name, clients_parameter(clients));
     let wanted = !args.list && args.wants(&id);
     let logs = log_folder().map_err(|error| format!("folder for logs: {error}"))?;
     // Launch the cluster outside the benchmark, because Criterion would count the launch as the first sample.

@@ -2,8 +2,7 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::plan::Plans;
-use consensus_bench_data::scenario::{self, ScenarioError};
+use consensus_bench_data::scenario::{self, ScenarioError, Scenarios};
 use consensus_bench_process::caller::{folder_of_caller, variable};
 use consensus_bench_run::families;
 use consensus_bench_run::suite::Suite;
@@ -45,10 +44,10 @@ pub(super) fn named_protocol<'a>(suite: &Suite, args: &'a BenchArgs) -> Option<&
     suite.all().iter().any(|one| one.name == filter).then_some(filter)
 }
 
-pub(super) fn configured_plans() -> Result<Plans, ScenarioError> {
+pub(super) fn configured_scenarios() -> Result<Scenarios, ScenarioError> {
     match variable(FILE_VARIABLE) {
-        Some(path) => Plans::read(&resolve_from_caller(path.into())),
-        None => Plans::of_profile(&preset()),
+        Some(path) => Scenarios::read(&resolve_from_caller(path.into())),
+        None => Scenarios::of_profile(&preset()),
     }
 }
 

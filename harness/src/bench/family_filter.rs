@@ -9,7 +9,7 @@ use consensus_bench_run::families;
 use consensus_bench_run::suite::Suite;
 
 use super::args::{is_started_as_test, pair_flags};
-use super::environment::configured_plans;
+use super::environment::configured_scenarios;
 
 /// Starts the program again if its filter names a family.
 pub(super) fn spell_out(suite: &Suite) {
@@ -17,7 +17,7 @@ pub(super) fn spell_out(suite: &Suite) {
     if is_started_as_test() || given.iter().any(|(flag, _)| flag == "--exact") {
         return;
     }
-    let is_scenario = |name: &str| configured_plans().is_ok_and(|plans| plans.take(name).is_ok());
+    let is_scenario = |name: &str| configured_scenarios().is_ok_and(|scenarios| scenarios.take(name).is_ok());
     let mut spelled = given.clone();
     for (filter, _) in spelled.iter_mut().filter(|(flag, _)| !flag.starts_with('-')) {
         *filter = with_protocols(filter, |name| families::members(suite, name), is_scenario);

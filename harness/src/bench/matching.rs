@@ -9,10 +9,10 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 
 use super::args::{BenchArgs, is_started_as_test};
-use super::environment::configured_plans;
+use super::environment::configured_scenarios;
 use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario, selects_whole};
 use crate::call::Call;
-use crate::named_plans::plans_beside;
+use crate::named_scenarios::scenarios_beside;
 
 /// The reason why a target runs nothing.
 pub(super) enum Unmatched {
@@ -40,7 +40,7 @@ pub(super) fn match_filter(
         (true, None) => {
             let names: Vec<_> = suite.all().iter().map(|protocol| protocol.name.as_str()).collect();
             let all = all_scenarios(suite, args).unwrap_or_default();
-            let benchmarks: Vec<&str> = all.iter().map(|one| one.plan.name.as_str()).collect();
+            let benchmarks: Vec<&str> = all.iter().map(|one| one.scenario.name.as_str()).collect();
             let limit = if args.profile {
                 ", and `--profile-time` samples only closed loops and virtual time"
             } else {
@@ -66,7 +66,7 @@ fn select_scenarios(
 ) -> (Vec<TargetScenario>, Vec<String>) {
     let is_open = |scenario: &TargetScenario| {
         // A scenario with reads has the ids of the plain scenario, but does other work.
-        let done = earlier.filter(|_| scenario.plan.read_percent.is_none()).unwrap_or_default();
+        let done = earlier.filter(|_| scenario.scenario.read_percent.is_none()).unwrap_or_default();
         scenario.matching_ids(args).iter().any(|id| !done.contains(id))
     };
     let own: Vec<_> = own.into_iter().filter(is_open).collect();
@@ -81,15 +81,16 @@ fn select_scenarios(
 /// Returns the closed loops of `commit` and every scenario, as their own targets run them. The other benchmarks follow
 /// in a list, and where the filter names them.
 pub(super) fn all_scenarios(suite: &Suite, args: &BenchArgs) -> Result<Vec<TargetScenario>, SetupError> {
-    let file = configured_plans()?;
+    let file = configured_scenarios()?;
     let in_part = suite.all().iter().filter(|one| args.list || !selects_whole(one, args));
     let in_part: Vec<String> = in_part.map(|one| one.name.clone()).collect();
-    let others = if in_part.is_empty() { Vec::new() } else { plans_beside(&file) };
+    let others = if in_part.is_empty() { Vec::new() } else { scenarios_beside(&file) };
     let in_part = suite.select(&in_part)?;
-    let others = others.into_iter().filter(|plan| plan.name != COMMIT).map(|plan| (plan, &in_part));
-    let plans = file.all.into_iter().map(|plan| (plan, suite)).chain(others);
-    let scenarios =
-        plans.filter_map(|(plan, suite)| TargetScenario::new(plan, suite, ClosedLoopMode::Scenario).ok());
+    let others =
+        others.into_iter().filter(|scenario| scenario.name != COMMIT).map(|scenario| (scenario, &in_part));
+    let plans = file.all.into_iter().map(|scenario| (scenario, suite)).chain(others);
+    let scenarios = plans
+        .filter_map(|(scenario, suite)| TargetScenario::new(scenario, suite, ClosedLoopMode::Scenario).ok());
     Ok([TargetScenario::commit(suite)?].into_iter().chain(scenarios).collect())
 }
 
@@ -143,14 +144,17 @@ mod tests {
         let suite = Suite::default().select(&["no-op".into()]).unwrap();
         let run = |target: &str, filter: &str, earlier: Option<&[String]>| {
             let own = TargetScenario::new(
-                configured_plans().unwrap().take(target).unwrap(),
+                configured_scenarios().unwrap().take(target).unwrap(),
                 &suite,
                 ClosedLoopMode::Scenario,
             )
             .unwrap();
             let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
             let (scenarios, stood_in) = select_scenarios(vec![own], &suite, &args, earlier);
-            (scenarios.into_iter().map(|scenario| scenario.plan.name).collect::<Vec<_>>().join(" "), stood_in)
+            (
+                scenarios.into_iter().map(|scenario| scenario.scenario.name).collect::<Vec<_>>().join(" "),
+                stood_in,
+            )
         };
         assert_eq!(run("cost", "no-op", None), ("cost".into(), Vec::new()));
         assert_eq!(run("cost", "no_op", None).0, "");

@@ -23,25 +23,19 @@ mod times;
 
 use std::process::ExitCode;
 
-pub use crate::call::Call;
 use crate::child_requests::take_over;
 pub use args::BenchArgs;
-pub use closed::{criterion, with_criterion};
-use consensus_bench_command::chosen_plans;
-use consensus_bench_data::plan::Plan;
-use consensus_bench_judge::benchmark::{self, PATHS_NAME};
+pub use closed::with_criterion;
+use consensus_bench_command::chosen_scenarios;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_judge::benchmark::PATHS_NAME;
 use consensus_bench_process::exit::with_final_code;
 use consensus_bench_process::output::note;
-use consensus_bench_run::run::Limits;
-use consensus_bench_run::settle::job_of;
-use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::{CodePath, PATHS};
-use criterion::BenchmarkGroup;
-use criterion::measurement::WallTime;
-pub use environment::{FILE_VARIABLE, PRESET_VARIABLE, PROTOCOLS_VARIABLE};
-use environment::{chosen_protocols, configured_plans, named_protocol};
+pub use environment::PROTOCOLS_VARIABLE;
+use environment::{chosen_protocols, configured_scenarios, named_protocol};
 pub use overhead::{Bare, Commit, overhead};
-pub use profiler::PprofProfiler;
 use target::{BenchTarget, usage_error};
 use target_scenario::{ClosedLoopMode, SetupError, TargetScenario};
 
@@ -49,16 +43,22 @@ use target_scenario::{ClosedLoopMode, SetupError, TargetScenario};
 ///
 /// A filter that names protocols gives the overview of those protocols. Any other filter runs the scenarios that it matches
 /// in full, so a package needs no other target in a plain `cargo bench`.
+///
+/// ```no_run
+/// # let suite = consensus_bench::suite::Suite::default();
+/// let code = consensus_bench::bench::overview_of(&["my-raft", "raft-rs"], &suite);
+/// ```
 pub fn overview_of(protocols: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || overview::target(protocols, suite, &BenchArgs::from_env()))
 }
 
-/// Runs the target `commit`, which has only the closed loop, with 1, 64 and 256 clients.
-pub fn commit(suite: &Suite) -> ExitCode {
-    run(suite, || Ok(BenchTarget::new("commit", vec![TargetScenario::commit(suite)?])))
-}
-
-/// Runs [`commit`] for the given protocols only, unless a filter or [`PROTOCOLS_VARIABLE`] selects others.
+/// Runs the target `commit`, which has only the closed loop, with 1, 64 and 256 clients. It measures the given protocols, unless
+/// a filter or [`PROTOCOLS_VARIABLE`] selects others.
+///
+/// ```no_run
+/// # let suite = consensus_bench::suite::Suite::default();
+/// let code = consensus_bench::bench::commit_of(&["my-raft"], &suite);
+/// ```
 pub fn commit_of(protocols: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || {
         Ok(BenchTarget::new(
@@ -68,63 +68,70 @@ pub fn commit_of(protocols: &[&str], suite: &Suite) -> ExitCode {
     })
 }
 
-/// Runs one benchmark of the target `commit` in another target's `group`, whose name is `name`.
-pub fn commit_closed_loop(
-    group: &mut BenchmarkGroup<'_, WallTime>,
-    name: &str,
-    args: &BenchArgs,
-    protocol: &Registration,
-    clients: usize,
-) -> Result<(), String> {
-    let scenario = Plan { name: name.into(), ..benchmark::commit() };
-    closed::closed_loop(group, args, &job_of(protocol, &scenario, Limits::default()), clients, true).map(drop)
-}
-
 /// Runs the named scenarios. For a load scenario, Criterion first times a closed loop with the scenario's clients. The
 /// harness then measures the scenario itself.
+///
+/// ```no_run
+/// # let suite = consensus_bench::suite::Suite::default();
+/// let code = consensus_bench::bench::scenarios(&["low_load", "stress"], &suite);
+/// ```
 pub fn scenarios(names: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || scenarios_target(names, suite))
 }
 
 /// Runs [`scenarios`] for the given protocols only, unless a filter or [`PROTOCOLS_VARIABLE`] selects others. This
 /// keeps slow scenarios from running for every protocol by default.
+///
+/// ```no_run
+/// # let suite = consensus_bench::suite::Suite::default();
+/// let code = consensus_bench::bench::scenarios_of(&["disks"], &["my-raft"], &suite);
+/// ```
 pub fn scenarios_of(names: &[&str], protocols: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || scenarios_target(names, &select_protocols(names.first().unwrap_or(&""), protocols, suite)?))
 }
 
-/// Returns `None`, so that the caller runs its scenarios in full, unless this process was started to measure a part of another
-/// run. Use [`overview_of`] in one target for an overview.
-pub fn overview(_names: &[&str], _protocols: &[&str], suite: &Suite) -> Option<ExitCode> {
-    take_over(suite)
-}
-
 /// Measures response times with `percent` % reads, without Criterion. Every protocol that supports reads runs in each
 /// of its read modes.
+///
+/// ```no_run
+/// # let suite = consensus_bench::suite::Suite::default();
+/// let code = consensus_bench::bench::reads(90.0, &suite);
+/// ```
 pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
     run(suite, || {
-        let plan = Plan { read_percent: Some(percent), ..configured_plans()?.take("latency")? };
-        Ok(BenchTarget::new("reads", vec![TargetScenario::new(plan, suite, ClosedLoopMode::Off)?]))
+        let scenario = Scenario { read_percent: Some(percent), ..configured_scenarios()?.take("latency")? };
+        Ok(BenchTarget::new("reads", vec![TargetScenario::new(scenario, suite, ClosedLoopMode::Off)?]))
     })
 }
 
 /// Runs the target `paths`, in which Criterion times each workload of these protocols, unless a filter or
 /// [`PROTOCOLS_VARIABLE`] selects others. An empty list means all protocols.
+///
+/// ```no_run
+/// # let suite = consensus_bench::suite::Suite::default();
+/// let code = consensus_bench::bench::paths_of(&[], &suite);
+/// ```
 pub fn paths_of(protocols: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || {
         let selected = select_protocols(PATHS_NAME, protocols, suite)?;
-        let plans = PATHS.iter().map(CodePath::plan).collect();
+        let scenarios = PATHS.iter().map(CodePath::scenario).collect();
         Ok(BenchTarget::new(
             PATHS_NAME,
-            TargetScenario::from_plans(plans, &selected, ClosedLoopMode::Scenario)?,
+            TargetScenario::from_scenarios(scenarios, &selected, ClosedLoopMode::Scenario)?,
         ))
     })
 }
 
 /// Runs every scenario of the preset for every protocol, without Criterion.
+///
+/// ```no_run
+/// # let suite = consensus_bench::suite::Suite::default();
+/// let code = consensus_bench::bench::comprehensive(&suite);
+/// ```
 pub fn comprehensive(suite: &Suite) -> ExitCode {
     run(suite, || {
-        let scenarios = TargetScenario::from_plans(
-            chosen_plans(&configured_plans()?, &[] as &[&str])?,
+        let scenarios = TargetScenario::from_scenarios(
+            chosen_scenarios(&configured_scenarios()?, &[] as &[&str])?,
             suite,
             ClosedLoopMode::Off,
         )?;
@@ -143,10 +150,11 @@ fn run(suite: &Suite, target: impl FnOnce() -> Result<BenchTarget, SetupError>) 
 }
 
 fn scenarios_target(names: &[&str], suite: &Suite) -> Result<BenchTarget, SetupError> {
-    let plans = if names.is_empty() { Vec::new() } else { chosen_plans(&configured_plans()?, names)? };
+    let scenarios =
+        if names.is_empty() { Vec::new() } else { chosen_scenarios(&configured_scenarios()?, names)? };
     Ok(BenchTarget::new(
         names.first().unwrap_or(&"scenarios"),
-        TargetScenario::from_plans(plans, suite, ClosedLoopMode::Scenario)?,
+        TargetScenario::from_scenarios(scenarios, suite, ClosedLoopMode::Scenario)?,
     ))
 }
 

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use consensus_bench_data::machine::file_system::log_folder;
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_judge::benchmark::commit;
 use consensus_bench_load::progress::{Step, Steps};
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, with_final_code};
@@ -26,7 +26,7 @@ use criterion::{BenchmarkGroup, SamplingMode, Throughput};
 use protocol_core::notices::keep_streams;
 
 use super::agenda::ANALYSIS_S;
-use super::args::{BenchArgs, CriterionFlags};
+use super::args::BenchArgs;
 use super::closed::{
     SAMPLE_TIMEOUT, begin_step, checked_round, clients_parameter, configured_criterion, is_measuring,
     launch_checked, run_captured, shows_output, time_rounds,
@@ -66,16 +66,15 @@ fn measure_overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> u8 {
         criterion.sample_size(BLOCKS).measurement_time(MEASUREMENT_TIME).warm_up_time(WARM_UP_TIME)
     });
     let args = BenchArgs::from_env();
-    let criterion_flags = CriterionFlags::from_env();
-    let scenario = Plan { name: GROUP.into(), ..commit() };
-    let samples = SampleStore::new(&args, &criterion_flags);
-    let mut needed = args.baseline.iter().filter(|_| !args.lenient).chain(&criterion_flags.load_baseline);
+    let scenario = Scenario { name: GROUP.into(), ..commit() };
+    let samples = SampleStore::new(&args);
+    let mut needed = args.baseline.iter().filter(|_| !args.lenient).chain(&args.load_baseline);
     if let Some(name) = needed.find(|name| !samples.has_baseline(GROUP, name)) {
         let missing =
             format!("Criterion has no baseline `{name}` for `{GROUP}`; `--save-baseline` saves one");
         return report_error(&missing, EXIT_BASELINE);
     }
-    let shows_output = shows_output(&args, &criterion_flags);
+    let shows_output = shows_output(&args);
     let mut criterion = samples.configure(criterion);
     let mut group = criterion.benchmark_group(GROUP);
     // All blocks have the same length, so that their ratios have equal weight.
@@ -86,13 +85,12 @@ fn measure_overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> u8 {
             u8::from(is_wanted(bare.protocol)) + u8::from(is_wanted(&format!("bare-{}", bare.protocol))),
         );
         // Each side also runs while the other is timed.
-        let side_s = sides * criterion_flags.sampling_s(WARM_UP_TIME, MEASUREMENT_TIME) + ANALYSIS_S;
+        let side_s = sides * args.sampling_s(WARM_UP_TIME, MEASUREMENT_TIME) + ANALYSIS_S;
         (sides > 0.0 && !args.test).then(|| Step::new(bare.protocol, sides * side_s))
     };
     // Progress has to pass Criterion's hidden output.
     keep_streams().ok();
-    let steps = Steps::estimated(bare.iter().filter_map(step).collect(), criterion_flags.verbosity(&args))
-        .announced(GROUP);
+    let steps = Steps::estimated(bare.iter().filter_map(step).collect(), args.verbosity()).announced(GROUP);
     let mut rows = Vec::new();
     let mut code = EXIT_OK;
     for bare in bare {
@@ -125,7 +123,7 @@ struct OverheadBench<'a> {
     protocol: &'a Registration,
     clients: usize,
     bare: &'a Bare<'a>,
-    scenario: &'a Plan,
+    scenario: &'a Scenario,
     args: &'a BenchArgs,
 }
 

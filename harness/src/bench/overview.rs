@@ -8,7 +8,7 @@ use consensus_bench_run::suite::Suite;
 use protocol_core::Family;
 
 use super::args::{BenchArgs, is_started_as_test};
-use super::environment::{FILE_VARIABLE, chosen_protocols, configured_plans, has_quick_loads};
+use super::environment::{FILE_VARIABLE, chosen_protocols, configured_scenarios, has_quick_loads};
 use super::matching::all_scenarios;
 use super::target::{BenchTarget, OVERVIEW};
 use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario, selects_whole};
@@ -39,7 +39,7 @@ pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<
 
 fn scenarios(suite: &Suite) -> Result<Vec<TargetScenario>, SetupError> {
     let commit = TargetScenario::new(commit(), suite, ClosedLoopMode::Commit(&COMMIT_CLIENTS))?;
-    let file = configured_plans()?;
+    let file = configured_scenarios()?;
     let mut scenarios = vec![commit];
     for name in SCENARIOS_WITH_TABLES.iter().chain(&SUMMARISED_SCENARIOS) {
         let plan = if has_quick_loads() { for_overview(file.take(name)?) } else { file.take(name)? };

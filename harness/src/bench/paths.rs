@@ -36,7 +36,7 @@ impl ClosedLoops<'_> {
             else {
                 continue;
             };
-            if self.criterion_flags.wants_growth(self.args) {
+            if self.args.wants_growth() {
                 session.want_growth(path, protocol);
             }
             let _line = begin_step(session.steps(), &row, shows_output);
@@ -61,7 +61,7 @@ impl ClosedLoops<'_> {
                 if let Some(times) = &mut self.path_times {
                     times.push(PathTiming { workload: path.name, protocol: protocol.name.clone(), time });
                 }
-                for name in self.samples.shown_baseline.iter().filter(|_| !self.criterion_flags.has_format) {
+                for name in self.samples.shown_baseline.iter().filter(|_| !self.args.has_format) {
                     let stored = self.samples.stored_time(id, name).map(|time| in_unit(time.ns, "ns"));
                     stored
                         .iter()

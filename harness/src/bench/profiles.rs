@@ -20,7 +20,7 @@ impl ClosedLoops<'_> {
             else {
                 continue;
             };
-            let job = job_of(protocol, &scenario.plan, Limits::default());
+            let job = job_of(protocol, &scenario.scenario, Limits::default());
             if let Some(reason) = advice_if_out_of_process(protocol, None).or_else(|| job.refusal()) {
                 note!("{row}: no profile: {reason}");
                 continue;
@@ -31,7 +31,7 @@ impl ClosedLoops<'_> {
                 let taken = profile_benchmark(&job, time, folder)?;
                 is_idle = taken.attribution.sampling.samples < FEWEST_SAMPLES;
                 taken.write(folder)?;
-                Ok(taken.write(&self.samples.folder([&job.plan.name, &job.name, ""]))?)
+                Ok(taken.write(&self.samples.folder([&job.scenario.name, &job.name, ""]))?)
             });
             drop(line);
             match written {

@@ -12,7 +12,7 @@ use consensus_bench_store::target_folder;
 use criterion::Criterion;
 use serde::Deserialize;
 
-use super::args::{BenchArgs, CriterionFlags};
+use super::args::BenchArgs;
 
 /// The name of a baseline that never exists. Criterion keeps a benchmark's pages in `report`, which has no entry with
 /// this name.
@@ -68,15 +68,14 @@ struct Interval {
 
 impl SampleStore {
     /// Creates the configuration from the command line.
-    pub(super) fn new(args: &BenchArgs, criterion_flags: &CriterionFlags) -> SampleStore {
+    pub(super) fn new(args: &BenchArgs) -> SampleStore {
         let save =
             args.save_baseline.clone().or_else(|| args.baseline.is_none().then(|| DEFAULT_BASELINE.into()));
         SampleStore {
             home: criterion_home(),
-            save: save
-                .filter(|_| !criterion_flags.discards_samples && criterion_flags.load_baseline.is_none()),
+            save: save.filter(|_| !args.discards_samples && args.load_baseline.is_none()),
             shown_baseline: args.baseline.clone(),
-            load_baseline: criterion_flags.load_baseline.clone(),
+            load_baseline: args.load_baseline.clone(),
         }
     }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use consensus_bench_command::store;
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_judge::benchmark::is_standard;
 use consensus_bench_load::interrupt;
@@ -21,16 +21,14 @@ use consensus_bench_store::{check_name, exit_code_of};
 use consensus_bench_table::fit_terminal;
 
 use super::agenda;
-use super::args::{BenchArgs, CriterionFlags, is_started_as_test};
+use super::args::{BenchArgs, is_started_as_test};
 use super::closed::{ClosedLoops, criterion, is_measuring, name_report, shows_output, written_report};
 use super::environment::has_quick_loads;
 use super::matching::{self, Unmatched};
 use super::samples::{SampleStore, have_a_reader};
 use super::target_scenario::TargetScenario;
 use crate::call::Call;
-use crate::session::{
-    Agenda, Baselines, Session, SessionError, SessionOptions, check_policy, fails_by_variable,
-};
+use crate::session::{Agenda, Baselines, Session, SessionOptions, check_policy, fails_by_variable};
 
 /// The label of the one target that a plain `cargo bench` runs.
 pub(super) const OVERVIEW: &str = "overview";
@@ -54,7 +52,6 @@ impl BenchTarget {
         let criterion = criterion();
         fit_terminal();
         let args = BenchArgs::from_env();
-        let criterion_flags = CriterionFlags::from_env();
         printed::divert(|| store().home);
         // Criterion's samples are stored under this name too.
         if let Some(Err(error)) = args.save_baseline.as_deref().map(check_name) {
@@ -71,8 +68,8 @@ impl BenchTarget {
             Err(Unmatched::Elsewhere) => return EXIT_OK,
             Err(Unmatched::NoBenchmark(why)) => return report_error(&why, EXIT_BASELINE),
         };
-        let mut samples = SampleStore::new(&args, &criterion_flags);
-        let only_samples = baseline_of_criterion(&scenarios, &samples, &args, &criterion_flags);
+        let mut samples = SampleStore::new(&args);
+        let only_samples = baseline_of_criterion(&scenarios, &samples, &args);
         if let Some(name) = &only_samples {
             note!(
                 "only Criterion has a baseline `{name}`, without its program, so there is no verdict; `--save-baseline` keeps both"
@@ -86,8 +83,7 @@ impl BenchTarget {
             one.has_rows(&args) && !(self.summarised.is_some() && one.is_for_criterion())
         };
         // Stored rows are compared without Criterion.
-        let mut loaded =
-            criterion_flags.load_baseline.clone().filter(|_| only_samples.is_none() && is_measuring(&args));
+        let mut loaded = args.load_baseline.clone().filter(|_| only_samples.is_none() && is_measuring(&args));
         if loaded.is_some() && args.save_baseline.is_some() {
             note!(
                 "`--load-baseline` has no effect on the rows that `--save-baseline` measures; copy a baseline with \
@@ -99,21 +95,19 @@ impl BenchTarget {
             one.suite.all().iter().any(|protocol| !one.timed_ids(protocol, &args).is_empty())
         };
         let times_loops = loaded.is_none() && scenarios.iter().any(is_timed);
-        if let Some(flag) =
-            criterion_flags.for_closed_loops.as_ref().filter(|_| is_measuring(&args) && !times_loops)
-        {
+        if let Some(flag) = args.for_closed_loops.as_ref().filter(|_| is_measuring(&args) && !times_loops) {
             note!(
                 "`{flag}` applies only to the closed loops that Criterion times, such as `commit`, and none runs here"
             );
         }
-        let options = match session_options(&args, &criterion_flags) {
+        let options = match session_options(&args) {
             Ok(options) => options,
             Err(error) => return usage_error(&error),
         };
         let mut session = match Session::start(&self.label, options) {
             Ok(session) => session
-                .with_details(criterion_flags.verbose)
-                .with_preferences(criterion_flags.preferences)
+                .with_details(args.verbose)
+                .with_preferences(args.preferences)
                 .with_fail_on_regression(false)
                 .with_hidden_rows(
                     (times_loops || args.baseline.is_some())
@@ -121,7 +115,7 @@ impl BenchTarget {
                 )
                 .with_verdict_required()
                 .with_suite(suite),
-            Err(SessionError::Baseline(error) | SessionError::Folder(error)) => {
+            Err(error) => {
                 return report_error(&error, exit_code_of(&error));
             }
         };
@@ -131,28 +125,28 @@ impl BenchTarget {
         {
             return report_error(&why, EXIT_BASELINE);
         }
-        let is_wanted = |row: &Row| {
+        let is_wanted = |row: &ScenarioResult| {
             let is_wanted_in = |one: &TargetScenario| {
                 one.suite.get(&row.protocol).is_ok_and(|protocol| one.wants_row(protocol, &args))
             };
             self.summarised.is_some()
-                || scenarios.iter().any(|one| one.plan.name == row.plan.name && is_wanted_in(one))
+                || scenarios.iter().any(|one| one.scenario.name == row.scenario.name && is_wanted_in(one))
         };
         if let Some(Err(error)) = loaded.as_ref().map(|name| session.load_instead(name, is_wanted)) {
             return report_error(&error, exit_code_of(&error));
         }
         // The comparison replaces Criterion's closed loops, unless a flag or a program asks for them.
-        let has_loops = times_loops
-            && (!session.only_compares() || criterion_flags.for_closed_loops.is_some() || have_a_reader());
+        let has_loops =
+            times_loops && (!session.only_compares() || args.for_closed_loops.is_some() || have_a_reader());
         let measures_rows = |session: &Session, one: &TargetScenario| {
-            let is_needed = !session.only_compares() || session.compares_rows_of(&one.plan);
+            let is_needed = !session.only_compares() || session.compares_rows_of(&one.scenario);
             has_rows(one) && is_needed && loaded.is_none()
         };
         if session.shows_steps() && !args.test {
             let mut agenda = Agenda::default();
             for scenario in &scenarios {
                 if has_loops {
-                    agenda::add_timed(&mut agenda, scenario, &args, &criterion_flags);
+                    agenda::add_timed(&mut agenda, scenario, &args);
                 }
                 if measures_rows(&session, scenario) {
                     let jobs = jobs_of(scenario, &args, |one, plan| job_of(one, plan, Limits::default()));
@@ -165,21 +159,19 @@ impl BenchTarget {
         let measured = Vec::new();
         let paths = scenarios.iter().filter(|one| one.timed_path().is_some() && is_timed(one)).count();
         let path_times =
-            (paths > 1 && samples.shown_baseline.is_none() && !shows_output(&args, &criterion_flags))
-                .then(Vec::new);
-        let mut loops =
-            ClosedLoops { criterion, samples, args: &args, criterion_flags, measured, path_times };
+            (paths > 1 && samples.shown_baseline.is_none() && !shows_output(&args)).then(Vec::new);
+        let mut loops = ClosedLoops { criterion, samples, args: &args, measured, path_times };
         for scenario in &scenarios {
             let clients = scenario.clients();
             if has_loops && !session.is_over() {
-                let profile_s = loops.criterion_flags.profile_s.filter(|_| !(args.list || args.test));
+                let profile_s = loops.args.profile_s.filter(|_| !(args.list || args.test));
                 if let Some(seconds) = profile_s {
                     loops.profile(&mut session, scenario, Duration::from_secs_f64(seconds));
                 }
                 match clients.is_empty() {
                     true if profile_s.is_some() => {}
                     true => loops.run_path(&mut session, scenario),
-                    false => loops.run(&mut session, &scenario.suite, &scenario.plan, &clients),
+                    false => loops.run(&mut session, &scenario.suite, &scenario.scenario, &clients),
                 }
             }
             if measures_rows(&session, scenario) {
@@ -190,8 +182,7 @@ impl BenchTarget {
         if has_loops {
             loops.finish();
             loops.show_paths(&mut session);
-            session.criterion =
-                written_report(&args, &loops.criterion_flags).filter(|_| !loops.measured.is_empty());
+            session.criterion = written_report(&args).filter(|_| !loops.measured.is_empty());
         }
         // The overview has no line to spare, so only its page has the link.
         let named_report = session.criterion.clone().filter(|_| !session.is_overview());
@@ -221,27 +212,20 @@ fn baseline_of_criterion(
     scenarios: &[TargetScenario],
     samples: &SampleStore,
     args: &BenchArgs,
-    criterion_flags: &CriterionFlags,
 ) -> Option<String> {
-    let mut names = args.baseline.iter().chain(&criterion_flags.load_baseline);
-    let has_samples = |name: &String| scenarios.iter().any(|one| samples.has_baseline(&one.plan.name, name));
+    let mut names = args.baseline.iter().chain(&args.load_baseline);
+    let has_samples =
+        |name: &String| scenarios.iter().any(|one| samples.has_baseline(&one.scenario.name, name));
     let is_usable = scenarios.iter().all(TargetScenario::is_for_criterion) && names.clone().all(has_samples);
     names.find(|name| is_usable && store().baseline_folder(name).is_none()).cloned()
 }
 
-fn session_options(
-    args: &BenchArgs,
-    criterion_flags: &CriterionFlags,
-) -> Result<SessionOptions, HistoryError> {
+fn session_options(args: &BenchArgs) -> Result<SessionOptions, HistoryError> {
     Ok(SessionOptions {
         baselines: Baselines::from(args),
-        verbosity: criterion_flags.verbosity(args),
+        verbosity: args.verbosity(),
         // A test run is not recorded in the history.
-        history: if args.test || criterion_flags.discards_samples {
-            None
-        } else {
-            Some(Retention::from_environment()?)
-        },
+        history: if args.test || args.discards_samples { None } else { Some(Retention::from_environment()?) },
         // A test run also stays off the report that combines all targets.
         call: if args.test || args.list { None } else { Call::of_this_process() },
         is_test: args.test,
@@ -268,9 +252,9 @@ fn measure(session: &mut Session, args: &BenchArgs, scenario: &TargetScenario) {
 fn jobs_of(
     scenario: &TargetScenario,
     args: &BenchArgs,
-    job: impl Fn(&Registration, &Plan) -> Job,
+    job: impl Fn(&Registration, &Scenario) -> Job,
 ) -> Vec<(String, Job)> {
-    let TargetScenario { plan, suite, .. } = scenario;
+    let TargetScenario { scenario: plan, suite, .. } = scenario;
     let plan = if args.test { for_test(plan) } else { plan.clone() };
     let mut wanted: Vec<_> =
         suite.all().iter().filter(|protocol| scenario.wants_row(protocol, args)).collect();
@@ -284,7 +268,7 @@ fn jobs_of(
 
 /// Returns whether a scenario's load is scaled to each protocol.
 fn is_scaled(scenario: &TargetScenario, args: &BenchArgs) -> bool {
-    !args.test && has_quick_loads() && !is_standard(&scenario.plan)
+    !args.test && has_quick_loads() && !is_standard(&scenario.scenario)
 }
 
 pub(super) fn usage_error(error: &dyn std::fmt::Display) -> u8 {
@@ -302,9 +286,7 @@ mod tests {
 
     #[test]
     fn test_mode_is_left_out_of_reports() {
-        let options = |test| {
-            session_options(&BenchArgs { test, ..BenchArgs::default() }, &CriterionFlags::default()).unwrap()
-        };
+        let options = |test| session_options(&BenchArgs { test, ..BenchArgs::default() }).unwrap();
         assert_eq!((options(true).is_test, options(true).call), (true, None));
         assert!(!options(false).is_test);
     }

@@ -1,7 +1,6 @@
 //! The scenarios of a bench target, each with its protocols.
 
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::ScenarioError;
+use consensus_bench_data::scenario::{Scenario, ScenarioError, Work};
 use consensus_bench_judge::benchmark::{PATHS_NAME, commit};
 use consensus_bench_profile::is_simulated;
 use consensus_bench_run::admission::suite_for;
@@ -40,26 +39,26 @@ pub(super) enum ClosedLoopMode {
 
 /// A scenario of a target, with its protocols.
 pub(super) struct TargetScenario {
-    pub(super) plan: Plan,
+    pub(super) scenario: Scenario,
     pub(super) suite: Suite,
     pub(super) closed: ClosedLoopMode,
 }
 
 impl TargetScenario {
     pub(super) fn new(
-        plan: Plan,
+        scenario: Scenario,
         suite: &Suite,
         closed: ClosedLoopMode,
     ) -> Result<TargetScenario, SetupError> {
-        Ok(TargetScenario { suite: suite_for(suite, &plan)?, plan, closed })
+        Ok(TargetScenario { suite: suite_for(suite, &scenario)?, scenario, closed })
     }
 
-    pub(super) fn from_plans(
-        plans: Vec<Plan>,
+    pub(super) fn from_scenarios(
+        scenarios: Vec<Scenario>,
         suite: &Suite,
         closed: ClosedLoopMode,
     ) -> Result<Vec<TargetScenario>, SetupError> {
-        plans.into_iter().map(|plan| TargetScenario::new(plan, suite, closed)).collect()
+        scenarios.into_iter().map(|scenario| TargetScenario::new(scenario, suite, closed)).collect()
     }
 
     pub(super) fn commit(suite: &Suite) -> Result<TargetScenario, SetupError> {
@@ -70,15 +69,15 @@ impl TargetScenario {
     pub(super) fn clients(&self) -> Vec<usize> {
         match self.closed {
             ClosedLoopMode::Commit(clients) => clients.into(),
-            ClosedLoopMode::Scenario if self.plan.work == Work::Load => vec![self.plan.clients],
+            ClosedLoopMode::Scenario if self.scenario.work == Work::Load => vec![self.scenario.clients],
             ClosedLoopMode::Scenario | ClosedLoopMode::Off => Vec::new(),
         }
     }
 
     /// Returns the path that Criterion times, if any.
     pub(super) fn timed_path(&self) -> Option<&'static CodePath> {
-        CodePath::named(&self.plan.name)
-            .filter(|_| self.plan.work == Work::Path && self.closed != ClosedLoopMode::Off)
+        CodePath::named(&self.scenario.name)
+            .filter(|_| self.scenario.work == Work::Path && self.closed != ClosedLoopMode::Off)
     }
 
     /// Returns whether Criterion's times are the result, so that only a baseline needs the scenario's rows.
@@ -90,17 +89,17 @@ impl TargetScenario {
     pub(super) fn is_profiled_by_harness(&self, protocol: &Registration) -> bool {
         let has_loops = !self.clients().is_empty() && protocol.protocol.descriptor().order != Order::Set;
         !has_loops
-            && (matches!(self.plan.work, Work::FixedWork(_))
-                || is_simulated(&job_of(protocol, &self.plan, Limits::default())))
+            && (matches!(self.scenario.work, Work::FixedWork(_))
+                || is_simulated(&job_of(protocol, &self.scenario, Limits::default())))
     }
 
     fn row_name(&self, protocol: &Registration) -> String {
-        format!("{}/{}", self.plan.name, protocol.name)
+        format!("{}/{}", self.scenario.name, protocol.name)
     }
 
     /// Returns the id of a protocol's row.
     pub(super) fn row_id(&self, protocol: &Registration) -> String {
-        format!("{}/{}", self.row_name(protocol), self.plan.work.id())
+        format!("{}/{}", self.row_name(protocol), self.scenario.work.id())
     }
 
     /// Returns the ids that are timed or profiled for a protocol, as far as they match the filter.

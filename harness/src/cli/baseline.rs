@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 
 use clap::Subcommand;
 use clap::builder::StringValueParser;
-use consensus_bench_data::results::{Outcome, verdict_of};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Outcome, ScenarioResult, verdict_of};
 use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
 use consensus_bench_gate::gate::source::workspace;
 use consensus_bench_gate::gate::{GateError, head_target};
@@ -93,7 +92,7 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
         BaselineCommand::Save { name, run } => save(&store, &name, &run)?,
         BaselineCommand::Show { name } => {
             let rows: Vec<_> =
-                store.load_baseline(&name)?.runs.into_iter().flat_map(|run| run.rows).collect();
+                store.load_baseline(&name)?.runs.into_iter().flat_map(|run| run.results).collect();
             say!("{}", full_tables(&rows));
         }
         BaselineCommand::Promote { name } => {
@@ -122,9 +121,10 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
 fn save(store: &Store, name: &str, reference: &str) -> Result<(), Failure> {
     let runs = store.load(reference)?.runs;
     let mut missing = BTreeSet::new();
-    let has_failed = |row: &Row| row.outcome != Outcome::Completed && !verdict_of(row).is_documented_loss();
+    let has_failed =
+        |row: &ScenarioResult| row.outcome != Outcome::Completed && !verdict_of(row).is_documented_loss();
     if store.baseline_folder(name).is_some()
-        && runs.iter().any(|run| !run.complete || run.rows.iter().any(has_failed))
+        && runs.iter().any(|run| !run.complete || run.results.iter().any(has_failed))
     {
         return Err(Failure::usage(format!(
             "`{reference}` was stopped or has failed, so it does not replace the baseline `{name}`; choose another name"
@@ -134,8 +134,8 @@ fn save(store: &Store, name: &str, reference: &str) -> Result<(), Failure> {
         .iter()
         .map(|run| {
             let is_timed =
-                run.rows.iter().any(|row| !row.plan.work.is_virtual() || row.is_own_virtual_work());
-            let program = run.rows.first().map(|row| store.program_of(reference, run, row));
+                run.results.iter().any(|row| !row.scenario.work.is_virtual() || row.is_own_virtual_work());
+            let program = run.results.first().map(|row| store.program_of(reference, run, row));
             (
                 run,
                 program.and_then(|found| {

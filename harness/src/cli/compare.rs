@@ -15,7 +15,7 @@ use consensus_bench_data::results::NO_OP;
 use consensus_bench_gate::gate::output::OutputFormat;
 use consensus_bench_gate::gate::{GateOptions, Programs, change_between};
 use consensus_bench_judge::benchmark::{split_row, without_read_mode};
-use consensus_bench_judge::policy::{Policy, benchmarks_named};
+use consensus_bench_judge::policy::Policy;
 use consensus_bench_judge::report::Report;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::unless_interrupted;
@@ -223,7 +223,7 @@ impl Compare {
             overrides: Default::default(),
         };
         let selection = Selection {
-            has_row: &|row| self.selects(&row.plan.name, &row.protocol),
+            has_row: &|row| self.selects(&row.scenario.name, &row.protocol),
             wanted: self.wanted(suite, &b, policy)?,
         };
         let sides = [(&a, &self.a), (&b, &self.b)]
@@ -283,15 +283,16 @@ impl Compare {
         named.iter().filter(|name| !stored.contains(name)).try_for_each(|name| suite.get(name).map(drop))?;
         let mut wanted = Vec::new();
         for protocol in distinct(stored.iter().filter(|name| **name != NO_OP).chain(&named).copied()) {
-            let has_row =
-                |name: &str| head.rows().any(|one| one.row.plan.name == name && one.row.protocol == protocol);
+            let has_row = |name: &str| {
+                head.rows().any(|one| one.row.scenario.name == name && one.row.protocol == protocol)
+            };
             let names = self.chosen.scenario.iter().map(|name| split_row(name).0);
             let names: Vec<String> = names
                 .filter(|name| self.selects(name, protocol) && !has_row(name))
                 .map(String::from)
                 .collect();
             if !names.is_empty() {
-                let benchmarks = Some(benchmarks_named(policy, &names)?);
+                let benchmarks = Some(policy.benchmarks_named(&names)?);
                 // A scenario with reads runs in all modes, with the program of the plain protocol.
                 let protocol =
                     if stored.contains(&protocol) { protocol } else { without_read_mode(protocol) };

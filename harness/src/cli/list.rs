@@ -1,7 +1,7 @@
 //! `consensus-bench list`: lists the protocols, the scenarios and the other benchmarks.
 
-use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{ClusterQuorums, guarantee_in_words, quorums_in_words};
+use consensus_bench_data::scenario::{Scenario, Scenarios, Work};
 use consensus_bench_data::text::did_you_mean;
 use consensus_bench_judge::benchmark::split_row;
 use consensus_bench_judge::policy::with_all_paths;
@@ -16,7 +16,7 @@ use protocol_core::{Operation, Order, Settings};
 use super::failure::Failure;
 use super::lists::expand_all;
 use super::{Format, Source};
-use crate::named_plans::plans_beside;
+use crate::named_scenarios::scenarios_beside;
 
 pub(super) fn list(
     suite: &Suite,
@@ -24,9 +24,9 @@ pub(super) fn list(
     source: &Source,
     format: Format,
 ) -> Result<u8, Failure> {
-    let mut known = source.plans()?;
+    let mut known = source.scenarios()?;
     let scenarios = known.all.clone();
-    let others = plans_beside(&known);
+    let others = scenarios_beside(&known);
     known.all.extend(others.iter().cloned());
     if let Some(plans) = named_benchmarks(suite, protocols, &known) {
         protocols
@@ -35,7 +35,7 @@ pub(super) fn list(
             .try_for_each(|name| suite.get(name).map(drop))?;
         match format {
             Format::Json => say!("{}", serde_json::to_string_pretty(&benchmarks_json(suite, &plans))?),
-            Format::Text => plans.iter().for_each(|plan| print_benchmark(suite, plan)),
+            Format::Text => plans.iter().for_each(|scenario| print_benchmark(suite, scenario)),
         }
         return Ok(EXIT_OK);
     }
@@ -47,7 +47,7 @@ pub(super) fn list(
     let names = expand_all(protocols, suite.all().iter().map(|one| one.name.as_str()));
     let names = families::expand(suite, &names);
     let named = suite.select(&names).map_err(|error| {
-        let all = || known.all.iter().map(|plan| plan.name.as_str());
+        let all = || known.all.iter().map(|scenario| scenario.name.as_str());
         let mut unknown = names.iter().filter(|name| suite.get(name).is_err());
         match unknown.find_map(|name| Some((name, did_you_mean(split_row(name).0, all())?))) {
             Some((name, question)) => Failure::usage(format!(
@@ -78,14 +78,14 @@ pub(super) fn list(
     Ok(EXIT_OK)
 }
 
-/// Returns the plans with these names, or `None` unless all names are those of benchmarks.
-fn named_benchmarks(suite: &Suite, names: &[String], known: &Plans) -> Option<Vec<Plan>> {
+/// Returns the scenarios with these names, or `None` unless all names are those of benchmarks.
+fn named_benchmarks(suite: &Suite, names: &[String], known: &Scenarios) -> Option<Vec<Scenario>> {
     let benchmarks: Vec<String> = names.iter().map(|name| split_row(name).0.into()).collect();
     names.first().filter(|name| suite.get(name).is_err())?;
     with_all_paths(&benchmarks, known).iter().map(|name| known.take(name).ok()).collect()
 }
 
-fn print_scenarios(scenarios: &[Plan], others: &[Plan]) {
+fn print_scenarios(scenarios: &[Scenario], others: &[Scenario]) {
     for (heading, plans) in
         [("Scenarios", scenarios), ("Other benchmarks, which run when they are named or compared", others)]
     {
@@ -94,15 +94,15 @@ fn print_scenarios(scenarios: &[Plan], others: &[Plan]) {
     }
 }
 
-/// Returns the protocols that have a workload's path, or `None` for other plans.
-fn protocols_with<'a>(suite: &'a Suite, plan: &Plan) -> Option<Vec<&'a str>> {
-    let path = CodePath::named(&plan.name).filter(|_| plan.work == Work::Path)?;
+/// Returns the protocols that have a workload's path, or `None` for other scenarios.
+fn protocols_with<'a>(suite: &'a Suite, scenario: &Scenario) -> Option<Vec<&'a str>> {
+    let path = CodePath::named(&scenario.name).filter(|_| scenario.work == Work::Path)?;
     Some(suite.all().iter().filter(|one| path.is_taken_by(one)).map(|one| one.name.as_str()).collect())
 }
 
-fn print_benchmark(suite: &Suite, plan: &Plan) {
-    say!("{}", labelled(&format!("{}: ", plan.name), description(&plan.about)));
-    if let Some(names) = protocols_with(suite, plan) {
+fn print_benchmark(suite: &Suite, scenario: &Scenario) {
+    say!("{}", labelled(&format!("{}: ", scenario.name), description(&scenario.about)));
+    if let Some(names) = protocols_with(suite, scenario) {
         say!(
             "{}",
             labelled("  protocols: ", &if names.is_empty() { "none".into() } else { names.join(", ") })
@@ -110,9 +110,9 @@ fn print_benchmark(suite: &Suite, plan: &Plan) {
     }
 }
 
-fn benchmarks_json(suite: &Suite, plans: &[Plan]) -> serde_json::Value {
-    let describe = |plan: &Plan| serde_json::json!({ "name": plan.name, "about": plan.about, "protocols": protocols_with(suite, plan) });
-    plans.iter().map(describe).collect()
+fn benchmarks_json(suite: &Suite, scenarios: &[Scenario]) -> serde_json::Value {
+    let describe = |scenario: &Scenario| serde_json::json!({ "name": scenario.name, "about": scenario.about, "protocols": protocols_with(suite, scenario) });
+    scenarios.iter().map(describe).collect()
 }
 
 fn description(about: &str) -> &str {
@@ -166,7 +166,7 @@ fn listed_quorums(registration: &Registration) -> Vec<ClusterQuorums> {
     ClusterQuorums::of(&protocol, &registration.settings, [3, 5].map(|replicas| protocol.size_for(replicas)))
 }
 
-fn list_json(suite: &Suite, plans: &[Plan], others: &[Plan]) -> serde_json::Value {
+fn list_json(suite: &Suite, scenarios: &[Scenario], others: &[Scenario]) -> serde_json::Value {
     let protocols: Vec<_> = suite
         .all()
         .iter()
@@ -194,6 +194,6 @@ fn list_json(suite: &Suite, plans: &[Plan], others: &[Plan]) -> serde_json::Valu
             })
         })
         .collect();
-    let others: Vec<&str> = others.iter().map(|plan| plan.name.as_str()).collect();
-    serde_json::json!({ "protocols": protocols, "scenarios": plans, "other_benchmarks": others })
+    let others: Vec<&str> = others.iter().map(|scenario| scenario.name.as_str()).collect();
+    serde_json::json!({ "protocols": protocols, "scenarios": scenarios, "other_benchmarks": others })
 }

@@ -11,8 +11,7 @@ use consensus_bench_advise::text::{markdown, text};
 use consensus_bench_advise::trial::{TrialLength, job_of_row, try_out};
 use consensus_bench_advise::{code_advice, growth_advice};
 use consensus_bench_command::ExitCode;
-use consensus_bench_data::results::{Advice, Outcome};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{Advice, Outcome, RunResults, ScenarioResult};
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_UNSAFE};
 use consensus_bench_process::output::{note, say};
@@ -96,7 +95,7 @@ impl Recommend {
         &self,
         suite: &Suite,
         store: &Store,
-        run @ Run { rows, .. }: &Run,
+        run @ RunResults { results: rows, .. }: &RunResults,
         folder: Option<PathBuf>,
         tried: &mut Result<(), Failure>,
     ) -> Result<Advice, Failure> {
@@ -132,7 +131,7 @@ impl Recommend {
     fn verify_first(
         &self,
         suite: &Suite,
-        rows: &[Row],
+        rows: &[ScenarioResult],
         background: &Background,
         advice: &mut Advice,
         keep: impl Fn(&Advice) -> Result<(), Failure>,
@@ -144,13 +143,13 @@ impl Recommend {
             if left == 0 || !self.is_selected(suite, &one.protocol) {
                 continue;
             }
-            let is_advised = |row: &Row| {
+            let is_advised = |row: &ScenarioResult| {
                 let known = |name: &str| suite.get(name).ok().map(|one| one.protocol.descriptor());
                 let own = advise(std::slice::from_ref(row), known, background);
                 own.recommendations.iter().any(|own| own.reason == one.reason)
             };
-            let measured = |row: &&Row| {
-                (&row.protocol, &row.plan.name) == (&one.protocol, &one.scenario)
+            let measured = |row: &&ScenarioResult| {
+                (&row.protocol, &row.scenario.name) == (&one.protocol, &one.scenario)
                     && (row.variant.is_empty() || is_advised(row))
             };
             let Some(row) = rows.iter().find(measured) else { continue };
@@ -196,7 +195,11 @@ impl Recommend {
     }
 
     /// Calls [`runs`](Recommend::runs) for the requested or newest runs. Returns an empty list if only profiles exist.
-    fn runs_or_profiles(&self, suite: &Suite, store: &Store) -> Result<Vec<(Run, Option<PathBuf>)>, Failure> {
+    fn runs_or_profiles(
+        &self,
+        suite: &Suite,
+        store: &Store,
+    ) -> Result<Vec<(RunResults, Option<PathBuf>)>, Failure> {
         if self.run.is_some() {
             return self.runs(suite, store, self.run.iter().cloned().collect());
         }
@@ -220,7 +223,7 @@ impl Recommend {
         for (run, _) in &mut runs {
             let works_since =
                 |name: &String| profiles.iter().any(|(id, protocol)| protocol == name && *id > run.run_id);
-            run.rows
+            run.results
                 .retain(|one| !(matches!(one.outcome, Outcome::Failed { .. }) && works_since(&one.protocol)));
         }
         Ok(runs)
@@ -232,7 +235,7 @@ impl Recommend {
         let mut ids = newest_runs(store);
         let has = |id: &String, name: &String| {
             let runs = store.locate(id).map(|(found, _)| found.runs).unwrap_or_default();
-            runs.iter().flat_map(|run| &run.rows).any(|one| is_row_of(suite, name, &one.protocol))
+            runs.iter().flat_map(|run| &run.results).any(|one| is_row_of(suite, name, &one.protocol))
         };
         let folders = store.run_folders();
         let mut earlier: Vec<_> =
@@ -253,17 +256,19 @@ impl Recommend {
         suite: &Suite,
         store: &Store,
         named: Vec<String>,
-    ) -> Result<Vec<(Run, Option<PathBuf>)>, Failure> {
+    ) -> Result<Vec<(RunResults, Option<PathBuf>)>, Failure> {
         let mut runs = Vec::new();
         for run in &named {
             let (found, folder) = store.locate(run).map_err(Failure::no_run)?;
-            let with_folder = |one: Run| {
+            let with_folder = |one: RunResults| {
                 let folder = folder.clone().or_else(|| store.folder_of(&one));
                 (one, folder)
             };
             runs.extend(joined_by_id(found.runs).into_iter().map(with_folder));
         }
-        let has = |run: &Run, name: &String| run.rows.iter().any(|one| is_row_of(suite, name, &one.protocol));
+        let has = |run: &RunResults, name: &String| {
+            run.results.iter().any(|one| is_row_of(suite, name, &one.protocol))
+        };
         if let Some(absent) = self.protocol.iter().find(|name| !runs.iter().any(|(run, _)| has(run, name))) {
             suite.get(absent)?;
             let runs = named.join(", ");
@@ -277,11 +282,11 @@ impl Recommend {
 }
 
 /// Joins the runs that have the same id. A baseline has a run for each row, but advice is stored for a whole run.
-fn joined_by_id(runs: Vec<Run>) -> Vec<Run> {
-    let mut joined: Vec<Run> = Vec::new();
+fn joined_by_id(runs: Vec<RunResults>) -> Vec<RunResults> {
+    let mut joined: Vec<RunResults> = Vec::new();
     for mut run in runs {
         match joined.iter_mut().find(|known| known.run_id == run.run_id) {
-            Some(known) => known.rows.append(&mut run.rows),
+            Some(known) => known.results.append(&mut run.results),
             None => joined.push(run),
         }
     }

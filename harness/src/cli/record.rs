@@ -157,7 +157,7 @@ fn format_scenario(all: &Overheard, summary: &str, again: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
 
     use super::*;
     use consensus_bench_run::place::Heard;
@@ -191,7 +191,7 @@ mod tests {
             ),
             "{again}"
         );
-        let scenarios = Plans::parse(
+        let scenarios = Scenarios::parse(
             "load.toml",
             &format_scenario(&all, &(summary(&all) + &describe_skipped(&unknown)), &again),
         )
@@ -205,7 +205,7 @@ mod tests {
         assert_eq!((rates, scenarios[0].payload_bytes), (vec![100.0, 100.0, 1.0, 400.0], 101));
         let long = Overheard { per_second: vec![7; 100_000], ..Overheard::default() };
         assert!(
-            Plans::parse("load.toml", &format_scenario(&long, "", "")).unwrap().all[0].phases.len()
+            Scenarios::parse("load.toml", &format_scenario(&long, "", "")).unwrap().all[0].phases.len()
                 <= MAX_PHASES
         );
     }

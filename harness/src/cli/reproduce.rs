@@ -143,14 +143,16 @@ impl Reproduce {
         suite: &Suite,
         folder: &Path,
     ) -> Result<Job, Failure> {
-        if !row.plan.hooks.is_empty() {
+        if !row.scenario.hooks.is_empty() {
             return Err(self.refusal("it has hooks, which `receipt` never writes; ask for the original"));
         }
-        let mut plan = row.plan.clone();
-        if row.work.as_ref().is_some_and(|stored| !stored.restore(&mut plan)) {
+        let mut scenario = row.scenario.clone();
+        if row.work.as_ref().is_some_and(|stored| !stored.restore(&mut scenario)) {
             return Err(self.refusal("a row's plan contradicts its scenario; ask for the original"));
         }
-        for name in plan.work.topologies_mut().into_iter().filter(|name| topology::built_in(name).is_err()) {
+        for name in
+            scenario.work.topologies_mut().into_iter().filter(|name| topology::built_in(name).is_err())
+        {
             let kept = receipt.manifest.topologies.iter().enumerate().find(|(_, (known, _))| *known == name);
             let kept = kept.and_then(|(index, (_, topology))| Some((index, toml::to_string(topology).ok()?)));
             let (index, text) = kept.ok_or_else(|| {
@@ -160,7 +162,7 @@ impl Reproduce {
             write_atomically(&path, text.as_bytes())?;
             *name = path.display().to_string();
         }
-        plan.check(&self.file.display().to_string())?;
+        scenario.check(&self.file.display().to_string())?;
         let one = suite.select(std::slice::from_ref(&row.protocol)).map_err(|error| {
             let made_by = receipt.manifest.command.first().and_then(|command| Path::new(command).file_name());
             let suite = match KNOWN_PROGRAMS.iter().find(|program| made_by.is_some_and(|name| name == **program)) {
@@ -171,7 +173,7 @@ impl Reproduce {
                 "{error}. Reproduce it with {suite}, or use --protocol to choose other rows or to name a manifest"
             ))
         })?;
-        let mut job = jobs_of(&one.with_settings(&row.settings)?, &[plan], Limits::default())?.remove(0);
+        let mut job = jobs_of(&one.with_settings(&row.settings)?, &[scenario], Limits::default())?.remove(0);
         job.settings = row.settings.clone();
         Ok(job)
     }

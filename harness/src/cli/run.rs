@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::plan::{Placement, Plan, Work};
 use consensus_bench_data::results::Knob;
+use consensus_bench_data::scenario::{Placement, Scenario, Work};
 use consensus_bench_history::Retention;
 use consensus_bench_judge::benchmark::{PATHS_NAME, split_row, without_read_mode};
 use consensus_bench_judge::policy::with_all_paths;
@@ -28,7 +28,7 @@ use super::failure::Failure;
 use super::lists::{Trimmed, expand_all};
 use super::overrides::Overrides;
 use super::{Format, Source, age, help, live, settings, store, values};
-use crate::named_plans::plans_beside;
+use crate::named_scenarios::scenarios_beside;
 use crate::session::{Baselines, Report, Session, SessionOptions, check_policy};
 
 #[derive(Args)]
@@ -116,8 +116,8 @@ impl Run {
         if self.baseline.is_some() {
             check_policy(&store())?;
         }
-        let plans = self.plans()?;
-        let admission = admit(self.jobs(&suite, &suites, &plans)?)?;
+        let scenarios = self.scenarios()?;
+        let admission = admit(self.jobs(&suite, &suites, &scenarios)?)?;
         let jobs: Vec<Job> = admission.admitted.iter().map(|(_, job)| job.clone()).collect();
         self.overrides.cluster.check(&jobs)?;
         check_costs(&jobs)?;
@@ -138,11 +138,13 @@ impl Run {
         let knobs = Knob::ALL.into_iter().filter(|knob| knobs.is_some_and(|knobs| knobs.contains(knob)));
         let mut session =
             session.with_fail_on_regression(self.fail_on_regression).with_doubled_knobs(knobs.collect());
-        for plan in plans.iter().filter(|plan| plan.placement.generators.is_some() && plan.phases.is_empty())
+        for scenario in scenarios
+            .iter()
+            .filter(|scenario| scenario.placement.generators.is_some() && scenario.phases.is_empty())
         {
             note!(
                 "{}: it has no phases, so its load is sent by this process instead of by generators",
-                plan.name
+                scenario.name
             );
         }
         session.announce_jobs(&admission.admitted, &memory_words(&admission));
@@ -158,16 +160,16 @@ impl Run {
     }
 
     /// Returns the jobs of the selected protocols. `suites` holds them once for each combination of settings.
-    fn jobs(&self, suite: &Suite, suites: &[Suite], plans: &[Plan]) -> Result<Vec<Job>, Failure> {
+    fn jobs(&self, suite: &Suite, suites: &[Suite], scenarios: &[Scenario]) -> Result<Vec<Job>, Failure> {
         // A scenario's cluster grows to a size that the protocol supports, but a size given with `--replicas` does not.
         let mut unfit = std::collections::BTreeMap::new();
         let is_all = expand_all(&self.protocol, suite.all().iter().map(|one| one.name.as_str())).is_empty();
-        for plan in plans {
+        for scenario in scenarios {
             let named = suite.all();
-            let suite = suite_for(suite, plan)?;
-            for one in named.iter().filter(|_| !is_all && plan.read_percent.is_some()) {
+            let suite = suite_for(suite, scenario)?;
+            for one in named.iter().filter(|_| !is_all && scenario.read_percent.is_some()) {
                 if read_modes(&one.protocol.descriptor()).is_empty() {
-                    note!("{} does not run for {}: reads are not supported", plan.name, one.name);
+                    note!("{} does not run for {}: reads are not supported", scenario.name, one.name);
                 }
             }
             let sizes = || self.overrides.cluster.replicas.iter().filter(|&&replicas| replicas > 0);
@@ -182,21 +184,25 @@ impl Run {
                 return Err(SuiteError::from(refusals.remove(0).1).into());
             }
             unfit.extend(refusals);
-            suite.sizes_left_out_of(plan).iter().for_each(|which| note!("{which}"));
+            suite.sizes_left_out(scenario).iter().for_each(|which| note!("{which}"));
         }
         unfit.values().for_each(|why| note!("{why}"));
         let mut jobs = Vec::new();
-        for plan in plans {
-            jobs.extend(jobs_with_each(suites, plan)?);
+        for scenario in scenarios {
+            jobs.extend(jobs_with_each(suites, scenario)?);
             // The floor is added only when all protocols run. Users who name protocols can name the floor too.
             jobs.extend(
-                floor_of(suite, plan).filter(|_| is_all).map(|floor| job_of(floor, plan, Limits::default())),
+                floor_of(suite, scenario)
+                    .filter(|_| is_all)
+                    .map(|floor| job_of(floor, scenario, Limits::default())),
             );
         }
         jobs.retain(|job| !unfit.contains_key(&job.name) && self.names(job));
         let takes_hosts =
-            |job: &Job| matches!(job.plan.placement.place, Some(Place::Ssh | Place::Kubernetes));
-        if plans.iter().any(|plan| plan.placement.hosts.is_some()) && !jobs.iter().any(takes_hosts) {
+            |job: &Job| matches!(job.scenario.placement.place, Some(Place::Ssh | Place::Kubernetes));
+        if scenarios.iter().any(|scenario| scenario.placement.hosts.is_some())
+            && !jobs.iter().any(takes_hosts)
+        {
             return Err(Failure::usage(
                 "nothing runs on the hosts of `--hosts`: add `--place ssh`, or name protocols as in `raft-rs@ssh`",
             ));
@@ -224,10 +230,12 @@ impl Run {
             .scenario
             .iter()
             .map(|name| split_row(name))
-            .filter(|(name, _)| *name == job.plan.name || *name == PATHS_NAME && job.plan.work == Work::Path)
+            .filter(|(name, _)| {
+                *name == job.scenario.name || *name == PATHS_NAME && job.scenario.work == Work::Path
+            })
             .peekable();
         // With reads or a place, the names of jobs are longer than those that were typed.
-        let is_renamed = self.reads.is_some() || job.plan.placement.place.is_some();
+        let is_renamed = self.reads.is_some() || job.scenario.placement.place.is_some();
         rows.peek().is_none()
             || is_renamed
             || rows.any(|(_, protocol)| {
@@ -262,44 +270,44 @@ impl Run {
     }
 
     /// Returns the chosen scenarios with the command line's overrides applied.
-    fn plans(&self) -> Result<Vec<Plan>, Failure> {
-        let mut file = self.source.plans()?;
-        let names = expand_all(&self.scenario, file.all.iter().map(|plan| plan.name.as_str()));
+    fn scenarios(&self) -> Result<Vec<Scenario>, Failure> {
+        let mut file = self.source.scenarios()?;
+        let names = expand_all(&self.scenario, file.all.iter().map(|scenario| scenario.name.as_str()));
         let names: Vec<String> = names
             .iter()
             .map(|name| if name.ends_with(".toml") { name } else { split_row(name).0 }.into())
             .collect();
         if names.iter().any(|name| file.take(name).is_err()) {
-            file.all.extend(plans_beside(&file));
+            file.all.extend(scenarios_beside(&file));
         }
-        let mut chosen = consensus_bench_command::chosen_plans(&file, &with_all_paths(&names, &file))?;
-        for plan in &mut chosen {
-            let written = plan.clone();
-            self.overrides.apply(plan);
-            let Placement { place, hosts, generators } = plan.placement.clone();
-            plan.placement = Placement {
+        let mut chosen = consensus_bench_command::chosen_scenarios(&file, &with_all_paths(&names, &file))?;
+        for scenario in &mut chosen {
+            let written = scenario.clone();
+            self.overrides.apply(scenario);
+            let Placement { place, hosts, generators } = scenario.placement.clone();
+            scenario.placement = Placement {
                 place: self.place.or(place),
                 hosts: self.hosts.clone().or(hosts),
                 generators: self.generators.or(generators),
             };
-            plan.read_percent = self.reads.or(plan.read_percent);
-            if plan.work == Work::Path && *plan != (Plan { seed: plan.seed, ..written }) {
-                let name = &plan.name;
+            scenario.read_percent = self.reads.or(scenario.read_percent);
+            if scenario.work == Work::Path && *scenario != (Scenario { seed: scenario.seed, ..written }) {
+                let name = &scenario.name;
                 return Err(Failure::usage(format!(
                     "`{name}` is a workload with a fixed cluster and load: only `--seed` and `--set` apply to it"
                 )));
             }
-            plan.check("command line")?;
+            scenario.check("command line")?;
         }
         Ok(chosen)
     }
 }
 
-/// Returns the jobs of all suites under a plan, protocol by protocol. A value that the plan overrides runs only once.
-fn jobs_with_each(suites: &[Suite], plan: &Plan) -> Result<Vec<Job>, SuiteError> {
+/// Returns the jobs of all suites under a scenario, protocol by protocol. A value that the scenario overrides runs only once.
+fn jobs_with_each(suites: &[Suite], scenario: &Scenario) -> Result<Vec<Job>, SuiteError> {
     let mut jobs: Vec<Job> = Vec::new();
     for suite in suites {
-        for job in jobs_of(suite, std::slice::from_ref(plan), Limits::default())? {
+        for job in jobs_of(suite, std::slice::from_ref(scenario), Limits::default())? {
             if !jobs.iter().any(|known| known.name == job.name && known.settings == job.settings) {
                 let last = jobs.iter().rposition(|known| known.name == job.name);
                 jobs.insert(last.map_or(jobs.len(), |last| last + 1), job);

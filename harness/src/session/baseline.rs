@@ -9,10 +9,9 @@ use consensus_bench_command::failure::Failure;
 use consensus_bench_compare::{common_rows, row_of};
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::results::Outcome as RowOutcome;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Outcome as RowOutcome, ScenarioResult};
 use consensus_bench_gate::gate::change_between;
-use consensus_bench_judge::policy::{listed_benchmarks, workspace_policy};
+use consensus_bench_judge::policy::workspace_policy;
 use consensus_bench_judge::report::{FindingVerdict, Objection, Report as Judged};
 use consensus_bench_judge::why_not_judged;
 use consensus_bench_load::progress::Steps;
@@ -32,7 +31,7 @@ pub(crate) const COMPARISON_PAGE: &str = "compared.html";
 
 /// Refuses a policy that no comparison can use, so that no measurement is made in vain.
 pub(crate) fn check_policy(store: &Store) -> Result<(), Failure> {
-    listed_benchmarks(&workspace_policy(store, None)?.0)?;
+    workspace_policy(store, None)?.0.listed_benchmarks()?;
     Ok(())
 }
 
@@ -66,10 +65,10 @@ impl Session {
     pub(crate) fn load_instead(
         &mut self,
         name: &str,
-        wanted: impl Fn(&Row) -> bool,
+        wanted: impl Fn(&ScenarioResult) -> bool,
     ) -> Result<(), StoreError> {
         let mut loaded = self.store.load_baseline(name)?;
-        loaded.runs.retain(|run| run.rows.iter().all(&wanted));
+        loaded.runs.retain(|run| run.results.iter().all(&wanted));
         self.loaded = Some(loaded);
         Ok(())
     }
@@ -79,13 +78,13 @@ impl Session {
     /// cargo would otherwise skip its other targets.
     pub(super) fn check_against_baseline(&mut self, jobs: &[(String, Job)]) -> bool {
         let Some(baseline) = self.baseline.as_ref().filter(|_| !self.is_overview()) else { return true };
-        let is_run = |row: &Row| {
-            jobs.iter().any(|(_, job)| job.plan.name == row.plan.name && job.name == row.protocol)
+        let is_run = |row: &ScenarioResult| {
+            jobs.iter().any(|(_, job)| job.scenario.name == row.scenario.name && job.name == row.protocol)
         };
         if let Some(why) = reason_unusable(&self.store, baseline, is_run) {
             note!("baseline `{}`: timings will get no verdict: {why}", baseline.name);
         }
-        let all = jobs.iter().map(|(_, job)| &job.plan);
+        let all = jobs.iter().map(|(_, job)| &job.scenario);
         let mut unjudged: Vec<_> = all.filter_map(|one| Some((&one.name, why_not_judged(one)?))).collect();
         unjudged.dedup();
         for (name, why) in unjudged {
@@ -109,7 +108,7 @@ impl Session {
     }
 
     fn compare_with(&mut self, baseline: &NamedRuns) {
-        let own = || NamedRuns { name: "this run".into(), runs: vec![self.results.clone()] };
+        let own = || NamedRuns { name: "this run".into(), runs: vec![self.run.clone()] };
         let now = self.loaded.clone().unwrap_or_else(own);
         if self.is_over() {
             return note!("baseline `{}`: not compared, because the run was stopped", baseline.name);
@@ -149,7 +148,7 @@ impl Session {
             },
         ];
         let selection = Selection {
-            has_row: &|row| self.compares_rows_of(&row.plan),
+            has_row: &|row| self.compares_rows_of(&row.scenario),
             wanted: self.overview.as_ref().map(|overview| overview.wanted.clone()).unwrap_or_default(),
         };
         let line = Steps::unknown(self.options.verbosity).sparse().begin("");
@@ -182,7 +181,7 @@ impl Session {
         report.demands.fails_on_regression = self.fails_on_regression || is_incomplete;
         let code = report.exit_code();
         // The outcome does not know of rows that failed before the comparison began.
-        report.obstacles.extend(self.results.rows.iter().filter_map(|row| match row.outcome {
+        report.obstacles.extend(self.run.results.iter().filter_map(|row| match row.outcome {
             RowOutcome::Unsafe => {
                 Some((Objection::Violation, format!("{} violates a guarantee", row.protocol)))
             }
@@ -254,7 +253,7 @@ impl Session {
         let saved =
             std::env::current_exe().map_err(|error| format!("this program: {error}")).and_then(|program| {
                 self.store
-                    .save_with_programs(name, &[(&self.results, Some(program))])
+                    .save_with_programs(name, &[(&self.run, Some(program))])
                     .map_err(|error| error.to_string())
             });
         match (saved, self.options.report) {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_paired::fresh_life::run_with_fresh_lives;
@@ -21,7 +21,7 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Returns the name of the step in which the jobs run together.
 pub(super) fn step_of(manner: Manner, jobs: &[(String, Job)]) -> String {
-    let scenario = jobs.first().map_or("", |(_, job)| &job.plan.name);
+    let scenario = jobs.first().map_or("", |(_, job)| &job.scenario.name);
     let what = if jobs.iter().all(|(_, job)| job.variant.is_empty()) { "protocols" } else { "rows" };
     let how = if manner == Manner::InTurns { "interleaved" } else { "at once" };
     format!("{scenario}, {} {what} {how}", jobs.len())
@@ -56,7 +56,7 @@ impl Session {
     /// Runs the jobs at once. Their rows take the order of the jobs, whichever ends first.
     fn run_together(&mut self, jobs: &[(String, Job)], manner: Manner, threads: usize) {
         let Some((_, first)) = jobs.first() else { return };
-        let name = &first.plan.name;
+        let name = &first.scenario.name;
         let folder = match self.folder() {
             Ok(folder) => folder,
             Err(error) => return self.failed(name, &error.to_string()),
@@ -67,7 +67,7 @@ impl Session {
         let listed = line.progress().listed_as(&step);
         let earlier = self.rows().len();
         let mut places: Vec<usize> = Vec::new();
-        let mut keep = |ended: Option<(usize, Row)>| {
+        let mut keep = |ended: Option<(usize, ScenarioResult)>| {
             let Some((place, row)) = ended else { return self.write_if_due(name, &folder) };
             let index = places.partition_point(|&other| other < place);
             places.insert(index, place);
@@ -93,7 +93,7 @@ fn run_in_parallel(
     threads: usize,
     folder: &Path,
     progress: &Progress,
-    mut keep: impl FnMut(Option<(usize, Row)>),
+    mut keep: impl FnMut(Option<(usize, ScenarioResult)>),
 ) {
     let next = AtomicUsize::new(0);
     let (sender, ended) = channel();

@@ -1,8 +1,7 @@
 //! Runs every row again with the benchmark's knobs doubled, and reports which numbers changed with them.
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number, ScenarioResult};
 use consensus_bench_model::doubling::{count_knobs, mark_knob_dependent_metrics};
 use consensus_bench_process::output::say;
 use consensus_bench_run::job::Job;
@@ -27,7 +26,7 @@ impl Session {
 
     /// Marks the numbers of a result that change when a knob is doubled. If a doubled run fails, the whole run fails,
     /// because the row's numbers would otherwise appear to have been checked.
-    pub(super) fn run_doubled(&mut self, id: &str, job: &Job, folder: &RunFolder, row: &mut Row) {
+    pub(super) fn run_doubled(&mut self, id: &str, job: &Job, folder: &RunFolder, row: &mut ScenarioResult) {
         if self.knobs.is_empty() || !(shows_numbers(row) || row.commands_lost().is_some()) {
             return;
         }
@@ -50,7 +49,7 @@ impl Session {
             return;
         }
         say!("\nWith each benchmark parameter doubled ({FOLLOWS_MARK} marks a result that changed with it):");
-        for result in &self.results.rows {
+        for result in &self.run.results {
             let mut lines: Vec<_> =
                 self.knobs.iter().filter_map(|&knob| self.describe_changes(result, knob)).collect();
             match result.doubled.as_deref() {
@@ -64,7 +63,7 @@ impl Session {
             }
             let label = printable(&format!(
                 "  {}/{}{}: ",
-                result.plan.name,
+                result.scenario.name,
                 result.protocol,
                 result.variant_after("/")
             ));
@@ -72,7 +71,7 @@ impl Session {
         }
     }
 
-    fn describe_changes(&self, row: &Row, knob: Knob) -> Option<String> {
+    fn describe_changes(&self, row: &ScenarioResult, knob: Knob) -> Option<String> {
         let change = |doubled: &Metric| {
             let key = (doubled.key.doubled() == Some(knob)).then(|| doubled.key.with_doubled(None))?;
             let own = row.headline(&key).map(|metric| metric.value);

@@ -29,7 +29,7 @@ impl Session {
         match self.options.report {
             Report::Tables if self.details => {
                 say!("\n{}", full_tables(self.rows()));
-                let ranking = self.results.analysis.as_ref().map(ranking_table).unwrap_or_default();
+                let ranking = self.run.analysis.as_ref().map(ranking_table).unwrap_or_default();
                 if !ranking.is_empty() {
                     say!("\n{ranking}");
                 }
@@ -39,7 +39,7 @@ impl Session {
                 }
             }
             Report::Tables => self.show_new_rows(),
-            Report::Json => match serde_json::to_string_pretty(&self.results) {
+            Report::Json => match serde_json::to_string_pretty(&self.run) {
                 Ok(json) => say!("{json}"),
                 Err(error) => self.failed("results as JSON", &error.to_string()),
             },
@@ -59,7 +59,7 @@ impl Session {
         self.shown_rows += rows.len();
         let mut rows: Vec<_> = rows.iter().collect();
         if let Some(overview) = &self.overview {
-            rows.retain(|row| !overview.summarised.contains(&row.plan.name.as_str()));
+            rows.retain(|row| !overview.summarised.contains(&row.scenario.name.as_str()));
             // The overview's summary prints these notes, so mark them as already printed.
             self.printed_notes.extend(read_notes(&rows));
         }
@@ -91,7 +91,7 @@ impl Session {
         {
             self.failed("report", &error.to_string());
         }
-        let material = Material::of_run(&self.store, self.results.clone(), &folder.path);
+        let material = Material::of_run(&self.store, self.run.clone(), &folder.path);
         let path = folder.path.join(DEFAULT_FILE);
         if self.preferences.has_no_pages {
             return Some((material, path));
@@ -131,7 +131,7 @@ impl Session {
             material = self.with_measured_advice(material, &path);
         }
         say!("\n{}", terminal::ending(&material, self.preferences.colours.unwrap_or_else(terminal::colours)));
-        for line in against(&self.store.home, &self.results.rows) {
+        for line in against(&self.store.home, &self.run.results) {
             say!("{line}");
         }
         if !terminal::is_by_family(&material) {
@@ -152,12 +152,13 @@ impl Session {
         let measured: Vec<(&str, &str)> = rows
             .iter()
             .filter(|one| {
-                !one.plan.work.is_virtual() && single_load_refusal(&one.plan.work, "a profile").is_none()
+                !one.scenario.work.is_virtual()
+                    && single_load_refusal(&one.scenario.work, "a profile").is_none()
             })
-            .filter(|one| one.plan.placement.place.is_none() && one.protocol != NO_OP)
+            .filter(|one| one.scenario.placement.place.is_none() && one.protocol != NO_OP)
             .filter(|one| one.outcome == Outcome::Completed && one.metric(metric::THROUGH_PIPE).is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
-            .map(|one| (one.plan.name.as_str(), one.protocol.as_str()))
+            .map(|one| (one.scenario.name.as_str(), one.protocol.as_str()))
             .collect();
         if let Some(line) = code_advice::in_a_line(&self.store, code_advice::is_of_this_build, &measured) {
             say!("{line}");

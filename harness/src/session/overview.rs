@@ -6,7 +6,7 @@ use std::path::Path;
 use consensus_bench_advise::measured::is_measured;
 use consensus_bench_baseline::{Wanted, has_seeds, reason_unusable};
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page_at;
@@ -71,10 +71,10 @@ impl Session {
         self.loaded.is_some() || self.is_overview() && self.has_baseline && baselines.save.is_none()
     }
 
-    /// Returns whether a plan's rows are compared with those of the baseline. The overview compares the policy's
+    /// Returns whether a scenario's rows are compared with those of the baseline. The overview compares the policy's
     /// benchmarks instead.
-    pub(crate) fn compares_rows_of(&self, plan: &Plan) -> bool {
-        self.overview.as_ref().is_none_or(|overview| overview.needs_counts && plan.work.is_virtual())
+    pub(crate) fn compares_rows_of(&self, scenario: &Scenario) -> bool {
+        self.overview.as_ref().is_none_or(|overview| overview.needs_counts && scenario.work.is_virtual())
     }
 
     /// Profiles each family, writes the HTML report to `path`, and returns the material with only the measured advice.
@@ -82,7 +82,7 @@ impl Session {
         let Some(suite) = self.overview.as_ref().map(|overview| &overview.suite) else { return material };
         if self.exit_code == EXIT_OK && !self.is_over() {
             self.profile(suite, &material);
-            material = Material::load(&self.store, &self.results.run_id).unwrap_or(material);
+            material = Material::load(&self.store, &self.run.run_id).unwrap_or(material);
         }
         if !self.preferences.has_no_pages
             && let Err(error) = write_atomically(path, page_at(&material, path).as_bytes())

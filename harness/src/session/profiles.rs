@@ -6,9 +6,8 @@ use consensus_bench_advise::advice::rank;
 use consensus_bench_advise::kept_advice;
 use consensus_bench_advise::kept_advice::on_code;
 use consensus_bench_advise::trial::job_of_row;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
+use consensus_bench_data::scenario::Work;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::Step;
 use consensus_bench_profile::{PROFILE_FOLDER, ProfiledBuild, take_profile};
@@ -42,11 +41,11 @@ impl Session {
         }
     }
 
-    fn profile_one(&self, suite: &Suite, run: &Run, row: &Row) -> Result<(), ExtraError> {
+    fn profile_one(&self, suite: &Suite, run: &RunResults, row: &ScenarioResult) -> Result<(), ExtraError> {
         let job = job_of_row(row, None, suite, Limits::default());
         let Some(job) = job.filter(|job| !is_server(&*job.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
-        let load = LoadKind::Closed { clients: row.plan.clients };
+        let load = LoadKind::Closed { clients: row.scenario.clients };
         let line = self.steps.begin(&profile_step(&job.name).name);
         let own_folder = self.store.create_run("profile")?.path;
         take_profile(&job, load.into(), PROFILE_TIME, &own_folder)?.write(&own_folder)?;
@@ -61,11 +60,16 @@ impl Session {
 }
 
 /// Returns the row whose cluster and load are profiled: the fixed work that gives the summary its CPU time.
-fn row_to_profile<'a>(material: &'a Material, protocol: &str) -> Option<(&'a Run, &'a Row)> {
-    let mut rows =
-        material.runs.iter().flat_map(|run @ Run { rows, .. }| rows.iter().map(move |row| (run, row)));
+fn row_to_profile<'a>(
+    material: &'a Material,
+    protocol: &str,
+) -> Option<(&'a RunResults, &'a ScenarioResult)> {
+    let mut rows = material
+        .runs
+        .iter()
+        .flat_map(|run @ RunResults { results: rows, .. }| rows.iter().map(move |row| (run, row)));
     rows.find(|(_, row)| {
-        let is_fixed = matches!(row.plan.work, Work::FixedWork(_)) && row.outcome == Outcome::Completed;
-        is_fixed && row.protocol == protocol && row.plan.placement.place.is_none()
+        let is_fixed = matches!(row.scenario.work, Work::FixedWork(_)) && row.outcome == Outcome::Completed;
+        is_fixed && row.protocol == protocol && row.scenario.placement.place.is_none()
     })
 }

@@ -1,6 +1,6 @@
-//! Plans the steps of a session, so that it can say at its start how long it takes.
+//! Scenarios the steps of a session, so that it can say at its start how long it takes.
 
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::Work;
 use consensus_bench_load::progress::{Step, Steps, Verbosity, rounded};
 use consensus_bench_run::admission::{Manner, cores, of_each_scenario};
 use consensus_bench_run::duration::Estimator;
@@ -45,7 +45,7 @@ impl Agenda {
             let together_s = match manner {
                 Manner::OneByOne => {
                     for (((id, job), own_s), more_s) in jobs.iter().zip(&own).zip(more) {
-                        let hooks = HookTime::of(&job.plan.hooks);
+                        let hooks = HookTime::of(&job.scenario.hooks);
                         self.unknown_hooks_s += hooks.most_unknown_s;
                         self.add(id, own_s + more_s + hooks.known_s);
                     }
@@ -61,7 +61,7 @@ impl Agenda {
     /// Adds the growth of a workload, if it has sizes.
     pub(crate) fn add_growth(&mut self, path: &CodePath, protocol: &Registration) {
         if !path.at_each_size().is_empty() && path.is_taken_by(protocol) {
-            let job = job_of(protocol, &path.plan(), Limits::default());
+            let job = job_of(protocol, &path.scenario(), Limits::default());
             self.growth_s += self.estimator.growth_s(&job);
         }
     }
@@ -80,8 +80,8 @@ impl Session {
         }
         let mut agenda = Agenda::default();
         agenda.add_jobs(jobs, |job, own_s| self.doubled_runs(job) * own_s);
-        for (_, job) in jobs.iter().filter(|(_, job)| job.plan.work == Work::Path) {
-            CodePath::named(&job.plan.name).inspect(|path| agenda.add_growth(path, &protocol_of(job)));
+        for (_, job) in jobs.iter().filter(|(_, job)| job.scenario.work == Work::Path) {
+            CodePath::named(&job.scenario.name).inspect(|path| agenda.add_growth(path, &protocol_of(job)));
         }
         self.announce(agenda, more);
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::{EXACT_BASELINE, NamedRuns, Store, StoreError, folder_error, is_safe_name, list_names};
 use consensus_bench_data::files::{self, FileError};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_data::sharing::shared;
 use consensus_bench_data::text::offer;
 
@@ -93,7 +93,7 @@ impl Store {
 
     /// Reads a row in its shared form, and checks that this machine measured it, because the committed folder is named
     /// after the machine.
-    fn read_to_commit(&self, path: &Path) -> Result<Run, StoreError> {
+    fn read_to_commit(&self, path: &Path) -> Result<RunResults, StoreError> {
         let row = read_row(path)?;
         let measured_on = &row.manifest.machine.fingerprint;
         if *measured_on == self.fingerprint {
@@ -155,8 +155,8 @@ pub fn check_name(name: &str) -> Result<(), StoreError> {
 }
 
 /// Returns the name of a row's file. Like the row's name, it includes the variant, the network and the storage.
-pub fn file_name(row: &Row) -> String {
-    let scenario = &row.plan;
+pub fn file_name(row: &ScenarioResult) -> String {
+    let scenario = &row.scenario;
     let variant = row.variant_after(".");
     let network = row.network_name();
     let storage = scenario.storage.name();
@@ -169,15 +169,15 @@ pub(super) fn row_files(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
     Ok(names.iter().filter(|name| name.ends_with(".json")).map(|name| folder.join(name)).collect())
 }
 
-pub(super) fn read_row(path: &Path) -> Result<Run, StoreError> {
+pub(super) fn read_row(path: &Path) -> Result<RunResults, StoreError> {
     let run = files::read_results(path)?;
-    match run.rows.len() {
+    match run.results.len() {
         1 => Ok(run),
         found => Err(StoreError::NotOneResult { path: path.into(), found }),
     }
 }
 
-pub(super) fn write_row(path: &Path, run: &Run) -> Result<(), StoreError> {
+pub(super) fn write_row(path: &Path, run: &RunResults) -> Result<(), StoreError> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder).map_err(|source| folder_error("make", folder, source))?;
     }

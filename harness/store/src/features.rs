@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use consensus_bench_data::row::Features;
+use consensus_bench_data::results::Features;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 

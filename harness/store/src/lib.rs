@@ -3,7 +3,6 @@
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
-use std::borrow::Cow;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
@@ -11,8 +10,7 @@ use std::sync::Once;
 use thiserror::Error;
 
 use consensus_bench_data::files::{self, FileError};
-use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::row::{RowOfRun, Run};
+use consensus_bench_data::results::{RowOfRun, RunResults};
 use consensus_bench_owned::remove_leftovers;
 use consensus_bench_process::caller::folder_of_caller;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
@@ -74,13 +72,13 @@ pub struct NamedRuns {
     /// The display name: a run's id, a baseline's name, or a path.
     pub name: String,
     /// The results, each under the manifest it was measured with.
-    pub runs: Vec<Run>,
+    pub runs: Vec<RunResults>,
 }
 
 impl NamedRuns {
     /// Returns all rows, in the order in which they ran.
     pub fn rows(&self) -> impl Iterator<Item = RowOfRun<'_>> {
-        self.runs.iter().flat_map(|run| run.rows.iter().map(move |row| RowOfRun { run, row }))
+        self.runs.iter().flat_map(|run| run.results.iter().map(move |row| RowOfRun { run, row }))
     }
 }
 
@@ -249,11 +247,11 @@ impl Store {
     }
 
     /// Returns the newest run with readable results. Runs that were killed before they wrote any are skipped.
-    pub fn latest(&self) -> Result<Run, StoreError> {
+    pub fn latest(&self) -> Result<RunResults, StoreError> {
         Ok(self.latest_with_folder()?.0)
     }
 
-    fn latest_with_folder(&self) -> Result<(Run, PathBuf), StoreError> {
+    fn latest_with_folder(&self) -> Result<(RunResults, PathBuf), StoreError> {
         let readable = |id: &String| {
             let folder = self.home.join(id);
             Some((files::read_results(&folder.join(RESULTS_FILE)).ok()?, folder))
@@ -310,7 +308,7 @@ impl Store {
     }
 
     /// Returns the folder of a run, or `None` if it no longer exists or the run's id is invalid.
-    pub fn folder_of(&self, run: &Run) -> Option<PathBuf> {
+    pub fn folder_of(&self, run: &RunResults) -> Option<PathBuf> {
         let folder = self.home.join(&run.run_id);
         (run_folder::is_id(&run.run_id) && folder.join(RESULTS_FILE).is_file()).then_some(folder)
     }
@@ -381,12 +379,6 @@ pub fn exit_code_of(error: &StoreError) -> u8 {
         | StoreError::Committed { .. }
         | StoreError::OtherMachine { .. } => EXIT_USAGE,
         _ => EXIT_BASELINE,
-    }
-}
-
-impl ToInner<Store> for Store {
-    fn to_inner(&self) -> Cow<'_, Store> {
-        Cow::Borrowed(self)
     }
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ProgramError, Store};
 use consensus_bench_data::files::{Document, write_atomically};
-use consensus_bench_data::row::Run;
+use consensus_bench_data::results::RunResults;
 use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 use consensus_bench_process::output::report_error;
 
@@ -44,7 +44,7 @@ pub fn note_program(folder: &Path) {
 
 impl Store {
     /// Returns the path of the program that produced a run, if the program is unchanged.
-    pub fn program_of_run(&self, run: &Run) -> Result<PathBuf, ProgramError> {
+    pub fn program_of_run(&self, run: &RunResults) -> Result<PathBuf, ProgramError> {
         let folder = self.folder_of(run).ok_or(ProgramError::NoNote)?;
         let note: ProgramNote =
             NOTE_DOCUMENT.read(&folder.join(NOTE_FILE)).map_err(|_| ProgramError::NoNote)?;

@@ -18,7 +18,7 @@ use super::baselines::file_name;
 use super::strip::{Symbols, stripped};
 use super::{BaselineEntry, BaselineLocation, SaveReport, Store};
 use consensus_bench_data::files::{self, Document, FileError, write_atomically};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_data::text::parse_age;
 use consensus_bench_owned::{Proof, Temporary, remove, remove_leftovers};
 use consensus_bench_process::child::{ChildError, own_program, query_protocols};
@@ -125,7 +125,12 @@ impl ProgramError {
 
 impl Store {
     /// Returns the program that measured a result, which [`Store::load`] found under `reference`.
-    pub fn program_of(&self, reference: &str, run: &Run, row: &Row) -> Result<PathBuf, ProgramError> {
+    pub fn program_of(
+        &self,
+        reference: &str,
+        run: &RunResults,
+        row: &ScenarioResult,
+    ) -> Result<PathBuf, ProgramError> {
         match self.baseline_folder(reference).is_some() {
             true => self.program_of_row(reference, &file_name(row)),
             false => self.program_of_run(run),
@@ -140,7 +145,7 @@ impl Store {
     pub fn keep_program(
         &self,
         baseline: &str,
-        run: &Run,
+        run: &RunResults,
         saved: &SaveReport,
         program: &Path,
     ) -> Result<(), ProgramError> {
@@ -162,15 +167,19 @@ impl Store {
 
     /// Stores a copy of the program that measured a run, and removes the copies that have expired. Returns `None` if that
     /// fails for a run of built-in scenarios in virtual time, whose counts can be compared without a program.
-    pub(super) fn keep_copy(&self, run: &Run, program: &Path) -> Result<Option<ProgramCopy>, ProgramError> {
-        match run.rows.iter().all(|row| row.plan.work.is_virtual() && !row.is_own_virtual_work()) {
+    pub(super) fn keep_copy(
+        &self,
+        run: &RunResults,
+        program: &Path,
+    ) -> Result<Option<ProgramCopy>, ProgramError> {
+        match run.results.iter().all(|row| row.scenario.work.is_virtual() && !row.is_own_virtual_work()) {
             // A caller that can't answer requests must not be started again.
             true => Ok(own_program().and_then(|_| self.copy_program(run, program).ok())),
             false => self.copy_program(run, program).map(Some),
         }
     }
 
-    fn copy_program(&self, run: &Run, program: &Path) -> Result<ProgramCopy, ProgramError> {
+    fn copy_program(&self, run: &RunResults, program: &Path) -> Result<ProgramCopy, ProgramError> {
         let age = age_limit(consensus_bench_process::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
         let copy = self.add_program(program, run.manifest.commit.clone())?;
         // Run the stored copy, so that a program that can't answer is noticed now.

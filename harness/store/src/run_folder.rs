@@ -10,8 +10,7 @@ use super::{RESULTS_FILE, StoreError, folder_error, list_names};
 use chrono::{DateTime, NaiveDateTime, Utc};
 use consensus_bench_data::escape::{as_typed, printable};
 use consensus_bench_data::files;
-use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::row::Run;
+use consensus_bench_data::results::RunResults;
 use consensus_bench_owned::remove_leftovers;
 use consensus_bench_process::output::note;
 
@@ -86,8 +85,7 @@ impl RunFolder {
     }
 
     /// Writes the results so far, atomically.
-    pub fn write_results(&self, run: &impl ToInner<Run>) -> Result<(), StoreError> {
-        let run = &*run.to_inner();
+    pub fn write_results(&self, run: &RunResults) -> Result<(), StoreError> {
         Ok(files::write_results(&self.results_path(), run)?)
     }
 }

@@ -11,8 +11,7 @@ use thiserror::Error;
 use super::baselines::{file_name, write_row};
 use super::programs::{ProgramCopy, ProgramRecord};
 use super::{ProgramError, Store, StoreError, check_name, folder_error};
-use consensus_bench_data::results::reason_not_to_compare;
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{RunResults, ScenarioResult, reason_not_to_compare};
 use consensus_bench_owned::Temporary;
 
 /// The file that a process locks while it changes baselines or their programs.
@@ -50,7 +49,7 @@ impl Store {
     /// Saves the completed results of a run as a local baseline, one file per result.
     ///
     /// Rows with the same name are replaced, and the baseline's other rows are kept.
-    pub fn save_baseline(&self, name: &str, run: &Run) -> Result<SaveReport, StoreError> {
+    pub fn save_baseline(&self, name: &str, run: &RunResults) -> Result<SaveReport, StoreError> {
         check_name(name)?;
         let _lock = self.lock_baselines()?;
         self.replace_rows(name, vec![(run, None)])
@@ -60,7 +59,7 @@ impl Store {
     pub fn save_with_programs(
         &self,
         name: &str,
-        runs: &[(&Run, Option<PathBuf>)],
+        runs: &[(&RunResults, Option<PathBuf>)],
     ) -> Result<SaveReport, SaveError> {
         check_name(name)?;
         let _lock = self.lock_baselines()?;
@@ -88,7 +87,7 @@ impl Store {
     fn replace_rows(
         &self,
         name: &str,
-        runs: Vec<(&Run, Option<ProgramCopy>)>,
+        runs: Vec<(&RunResults, Option<ProgramCopy>)>,
     ) -> Result<SaveReport, StoreError> {
         let folder = self.local_baselines().join(name);
         let failed = |source| folder_error("write", &folder, source);
@@ -102,7 +101,7 @@ impl Store {
         let mut unused = Vec::new();
         for (run, copy) in &runs {
             let mut names = Vec::new();
-            for row in &run.rows {
+            for row in &run.results {
                 let name = file_name(row);
                 // The second row would overwrite the first.
                 match reason_not_to_compare(row)
@@ -110,7 +109,7 @@ impl Store {
                 {
                     Some(reason) => report
                         .not_saved
-                        .push(NotSaved { row: format!("{} {}", row.plan.name, row.row_name()), reason }),
+                        .push(NotSaved { row: format!("{} {}", row.scenario.name, row.row_name()), reason }),
                     None => {
                         write_row(&new.join(&name), &single_result_run(run, row))?;
                         report.saved.push(folder.join(&name));
@@ -166,19 +165,19 @@ fn exchange(new: &Path, folder: &Path) -> io::Result<()> {
 }
 
 /// Returns a copy of `run` with only one result. It avoids cloning the other results, because a run may have thousands.
-fn single_result_run(run: &Run, row: &Row) -> Run {
-    let mut row = Row { doubled: None, ..row.clone() };
+fn single_result_run(run: &RunResults, row: &ScenarioResult) -> RunResults {
+    let mut row = ScenarioResult { doubled: None, ..row.clone() };
     // Comparisons use only metrics, so the resource samples are not saved in baselines.
     if let Some(resources) = &mut row.resources {
         resources.samples.clear();
     }
-    Run {
+    RunResults {
         schema_version: run.schema_version,
         run_id: run.run_id.clone(),
         started_unix_s: run.started_unix_s,
         complete: true,
         manifest: run.manifest.clone(),
-        rows: vec![row],
+        results: vec![row],
         analysis: None,
         refused: Vec::new(),
         build: run.build.clone(),

@@ -3,8 +3,7 @@ use std::fs;
 use proptest::prelude::*;
 
 use super::*;
-use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
 
 /// Returns an isolated store, with a workspace to promote baselines to.
 fn store(folder: &tempfile::TempDir) -> Store {
@@ -103,11 +102,11 @@ fn baseline_is_saved_and_replaced_row_by_row() {
     // A later run replaces its own rows only.
     let mut second = files::sample_run();
     second.run_id = "20261122T000000.000Z-again".into();
-    second.rows.truncate(1);
+    second.results.truncate(1);
     store.save_baseline("main", &second).unwrap();
     let loaded = store.load_baseline("main").unwrap();
     let of: Vec<_> =
-        loaded.runs.iter().map(|run| (run.rows[0].protocol.as_str(), run.run_id.as_str())).collect();
+        loaded.runs.iter().map(|run| (run.results[0].protocol.as_str(), run.run_id.as_str())).collect();
     assert_eq!(of, [("openraft", first.run_id.as_str()), ("raft-rs", second.run_id.as_str())]);
     assert_eq!(loaded.runs[1], second);
     assert_eq!(store.load("main").unwrap(), loaded);
@@ -119,10 +118,10 @@ fn a_save_that_fails_halfway_leaves_the_baseline_as_it_was() {
     let store = store(&folder);
     store.save_baseline("main", &files::sample_run()).unwrap();
     let before = store.load_baseline("main").unwrap();
-    let mut second = Run { run_id: "20261122T000000.000Z-again".into(), ..files::sample_run() };
+    let mut second = RunResults { run_id: "20261122T000000.000Z-again".into(), ..files::sample_run() };
     assert!(store.save_with_programs("main", &[(&second, Some("nowhere".into()))]).is_err());
     // JSON can't hold this value, so the second row can't be written.
-    second.rows[1].metrics[0].value = f64::NAN;
+    second.results[1].metrics[0].value = f64::NAN;
     assert!(store.save_baseline("main", &second).is_err());
     assert_eq!(store.load_baseline("main").unwrap(), before);
 }
@@ -132,8 +131,8 @@ fn only_completed_results_are_saved_and_the_others_named() {
     let folder = scratch();
     let store = store(&folder);
     let mut run = files::sample_run();
-    let like = run.rows[0].clone();
-    run.rows = [
+    let like = run.results[0].clone();
+    run.results = [
         Outcome::Interrupted,
         Outcome::Failed { reason: "no leader after 10 s".into() },
         Outcome::Unsafe,
@@ -141,11 +140,11 @@ fn only_completed_results_are_saved_and_the_others_named() {
         Outcome::Completed,
     ]
     .into_iter()
-    .map(|outcome| Row { outcome, ..like.clone() })
+    .map(|outcome| ScenarioResult { outcome, ..like.clone() })
     .collect();
     let mut unchecked = like.clone();
     unchecked.safety.checked = false;
-    run.rows.push(unchecked);
+    run.results.push(unchecked);
 
     let report = store.save_baseline("main", &run).unwrap();
     assert_eq!(report.saved.len(), 1);
@@ -168,14 +167,14 @@ fn rows_are_saved_and_found_whatever_they_are_called() {
     let folder = scratch();
     let store = store(&folder);
     let mut run = files::sample_run();
-    run.rows[0].protocol = "../raft".into();
-    run.rows[1].plan.name = "n".repeat(240);
+    run.results[0].protocol = "../raft".into();
+    run.results[1].scenario.name = "n".repeat(240);
     let report = store.save_baseline("main", &run).unwrap();
     assert_eq!((report.saved.len(), report.not_saved.len()), (2, 0));
     assert!(report.saved.iter().all(|path| path.parent() == Some(&store.home.join("baselines/main"))));
     let loaded = store.load_baseline("main").unwrap();
-    let found = |row: &Row| loaded.runs.iter().any(|run| run.rows[0] == *row);
-    assert!(run.rows.iter().all(found));
+    let found = |row: &ScenarioResult| loaded.runs.iter().any(|run| run.results[0] == *row);
+    assert!(run.results.iter().all(found));
 }
 
 #[test]

@@ -2,8 +2,7 @@
 //! columns.
 
 use consensus_bench_data::metric::{Form, Key};
-use consensus_bench_data::results::Number;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Number, ScenarioResult};
 
 /// A column of a table with a line for each row.
 pub struct Column {
@@ -12,7 +11,7 @@ pub struct Column {
     cell: Box<CellFn>,
 }
 
-type CellFn = dyn Fn(&Row) -> Option<Shown>;
+type CellFn = dyn Fn(&ScenarioResult) -> Option<Shown>;
 
 /// The content of a cell.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,17 +25,26 @@ pub struct Shown {
 }
 
 impl Column {
-    pub(crate) fn new(head: impl Into<String>, cell: impl Fn(&Row) -> Option<Shown> + 'static) -> Column {
+    pub(crate) fn new(
+        head: impl Into<String>,
+        cell: impl Fn(&ScenarioResult) -> Option<Shown> + 'static,
+    ) -> Column {
         Column { head: head.into(), cell: Box::new(cell) }
     }
 
     /// Creates a column of text.
-    pub(crate) fn text(head: impl Into<String>, text: impl Fn(&Row) -> Option<String> + 'static) -> Column {
+    pub(crate) fn text(
+        head: impl Into<String>,
+        text: impl Fn(&ScenarioResult) -> Option<String> + 'static,
+    ) -> Column {
         Column::new(head, move |row| text(row).map(Shown::text))
     }
 
     /// Creates a column of numbers.
-    pub(crate) fn number(head: impl Into<String>, of: impl Fn(&Row) -> Option<Number> + 'static) -> Column {
+    pub(crate) fn number(
+        head: impl Into<String>,
+        of: impl Fn(&ScenarioResult) -> Option<Number> + 'static,
+    ) -> Column {
         Column::new(head, move |row| of(row).map(Shown::from))
     }
 
@@ -52,7 +60,7 @@ impl Column {
     }
 
     /// Returns the cell for `row`, or `None` if the row has nothing to show.
-    pub fn of(&self, row: &Row) -> Option<Shown> {
+    pub fn of(&self, row: &ScenarioResult) -> Option<Shown> {
         (self.cell)(row)
     }
 }

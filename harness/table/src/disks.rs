@@ -1,10 +1,8 @@
 //! The table of disk faults, with a row per fault and protocol, in real and in virtual time.
 
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Topic;
-use consensus_bench_data::results::{FaultResult, Metric, Number};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::Topic;
+use consensus_bench_data::results::{FaultResult, Metric, Number, ScenarioResult};
 
 use super::numbers::{fault_number, with_cycle_count};
 use super::quantity;
@@ -37,7 +35,7 @@ pub(super) const DISKS: Sheet = Sheet {
     lines: |result| fault_lines(result, &[Topic::Disks], metric::STOPPED_SHARE, cells),
 };
 
-fn cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {
+fn cells(row: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>> {
     let seen = DiskSights::in_row(row, fault);
     let available = fault_number(row, fault, metric::AVAILABILITY_RATIO).map(|number| number.value_text());
     vec![
@@ -67,15 +65,12 @@ pub struct DiskSights {
 
 impl DiskSights {
     /// Describes a measured fault.
-    pub fn of(fault: &impl ToInner<FaultResult>) -> Self {
-        let fault = &*fault.to_inner();
+    pub fn of(fault: &FaultResult) -> Self {
         DiskSights::from_numbers(fault, |key| fault.number(key))
     }
 
     /// Describes a measured fault, using its row to qualify the numbers.
-    pub fn in_row(row: &impl ToInner<Row>, fault: &impl ToInner<FaultResult>) -> Self {
-        let row = &*row.to_inner();
-        let fault = &*fault.to_inner();
+    pub fn in_row(row: &ScenarioResult, fault: &FaultResult) -> Self {
         DiskSights::from_numbers(fault, |key| fault_number(row, fault, key))
     }
 

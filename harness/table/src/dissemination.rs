@@ -2,8 +2,7 @@
 //! row per protocol, topology, cluster size and client count.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::ExactCell;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ExactCell, ScenarioResult};
 
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
@@ -25,7 +24,7 @@ const HEADS: [&str; 13] = [
 ];
 
 /// Renders every combination that measured the spread of updates. Returns an empty string if there is none.
-pub fn dissemination_table(rows: &[&Row]) -> String {
+pub fn dissemination_table(rows: &[&ScenarioResult]) -> String {
     let mut table = Table::new(&HEADS);
     for result in shown_rows(rows) {
         let cells = result.exact.iter().flat_map(|exact| &exact.cells);

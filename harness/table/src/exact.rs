@@ -2,8 +2,7 @@
 //! tables show cryptographic operations, and how costs grow with the cluster size.
 
 use consensus_bench_data::metric::{self, Key, Variant};
-use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit, ScenarioResult};
 
 use super::Table;
 use super::names::name_with_variant;
@@ -40,8 +39,8 @@ Rounds: median number of one-way delays from when the leader receives a command 
 all links are equal, without the client's hops. Floor: the theoretical minimum for this kind of protocol.";
 
 /// Renders the exact counts of every combination in the rows. Returns an empty string if there are none.
-pub fn exact_table(rows: &[&Row]) -> String {
-    let rows: Vec<(&Row, &ExactResult)> =
+pub fn exact_table(rows: &[&ScenarioResult]) -> String {
+    let rows: Vec<(&ScenarioResult, &ExactResult)> =
         rows.iter().filter_map(|result| Some((*result, result.exact.as_ref()?))).collect();
     let cells =
         || rows.iter().flat_map(|(result, found)| found.cells.iter().map(move |cell| (*result, cell)));
@@ -80,7 +79,7 @@ pub fn exact_table(rows: &[&Row]) -> String {
 
 /// Renders a table with the columns for which at least one row has a value.
 fn render_columns<'a>(
-    cells: impl Iterator<Item = (&'a Row, &'a ExactCell)>,
+    cells: impl Iterator<Item = (&'a ScenarioResult, &'a ExactCell)>,
     columns: &[ExactColumn],
 ) -> String {
     let cells: Vec<_> = cells.collect();

@@ -1,9 +1,8 @@
 //! The table of fault tolerance, with a row per fault and protocol.
 
 use consensus_bench_data::metric::{self, Key, Variant};
-use consensus_bench_data::plan::TIMELINE;
-use consensus_bench_data::results::{FaultResult, Number};
-use consensus_bench_data::row::{Row, joined};
+use consensus_bench_data::results::{FaultResult, Number, ScenarioResult, joined};
+use consensus_bench_data::scenario::TIMELINE;
 use consensus_bench_data::summary::ON_TIME_DELAY_MS;
 
 use super::names::name_with_variant;
@@ -12,7 +11,7 @@ use super::quantity::{self, NOTHING};
 use super::{Table, distinct};
 
 /// Renders the faults of all rows. Returns an empty string if there are none.
-pub fn faults_table(rows: &[&Row]) -> String {
+pub fn faults_table(rows: &[&ScenarioResult]) -> String {
     let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
     let [served, punctual] = share_heads(rows, "\n");
     let columns: [FaultColumn; _] = [
@@ -37,12 +36,12 @@ pub fn faults_table(rows: &[&Row]) -> String {
 }
 
 /// A column's heading, and the function that formats its cells.
-pub(super) type FaultColumn<'a> = (&'a str, fn(&Row, &FaultResult) -> String);
-type FaultNote = fn(&Row, &FaultResult) -> Option<String>;
+pub(super) type FaultColumn<'a> = (&'a str, fn(&ScenarioResult, &FaultResult) -> String);
+type FaultNote = fn(&ScenarioResult, &FaultResult) -> Option<String>;
 
 /// Renders a line for each fault and protocol. The legend and a remark follow, and then the notes on each fault.
 pub(super) fn render(
-    rows: &[&Row],
+    rows: &[&ScenarioResult],
     columns: &[FaultColumn],
     [legend, remark]: [Option<String>; 2],
     notes_of_fault: &[FaultNote],
@@ -50,7 +49,7 @@ pub(super) fn render(
     let heads = ["fault", "protocol"].into_iter().chain(columns.iter().map(|(head, _)| *head));
     let mut table = Table::new(&heads.collect::<Vec<_>>());
     let mut notes = Vec::new();
-    let is_measured = |row: &&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
+    let is_measured = |row: &&ScenarioResult| row.faults.iter().any(|fault| fault.not_measured.is_none());
     for name in fault_names(rows) {
         for row in rows {
             let Some(fault) = row.faults.iter().find(|fault| fault.fault == name) else { continue };
@@ -70,14 +69,14 @@ pub(super) fn render(
 }
 
 /// Formats a metric of a fault, with the number of its cycles if some lack it.
-pub(super) fn with_count(row: &Row, fault: &FaultResult, key: &Key) -> String {
+pub(super) fn with_count(row: &ScenarioResult, fault: &FaultResult, key: &Key) -> String {
     let text = |number: Number| with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n(");
     fault_number(row, fault, key).map_or(NOTHING.into(), text)
 }
 
 /// Returns the headings of the two shares of a fault's requests. Each has a line break, and `gap` where a narrow column
 /// needs another.
-pub(crate) fn share_heads(rows: &[&Row], gap: &str) -> [String; 2] {
+pub(crate) fn share_heads(rows: &[&ScenarioResult], gap: &str) -> [String; 2] {
     let served = match counts_time(rows) {
         true => format!("time\nwith{gap}commits"),
         false => format!("served\nwithin{gap}{}", format_timeouts(rows)),
@@ -86,18 +85,18 @@ pub(crate) fn share_heads(rows: &[&Row], gap: &str) -> [String; 2] {
 }
 
 /// Returns whether the rows were stored by a version whose only share was that of the fault's time with commits.
-pub(crate) fn counts_time(rows: &[&Row]) -> bool {
+pub(crate) fn counts_time(rows: &[&ScenarioResult]) -> bool {
     let has = |key| rows.iter().flat_map(|row| &row.faults).any(|fault| fault.metric(key).is_some());
     has(metric::AVAILABILITY_RATIO) && !has(metric::ON_TIME_RATIO)
 }
 
-pub(crate) fn format_timeouts(rows: &[&Row]) -> String {
-    let timeouts: Vec<_> = rows.iter().map(|row| format!("{} s", row.plan.timeout_ms / 1e3)).collect();
+pub(crate) fn format_timeouts(rows: &[&ScenarioResult]) -> String {
+    let timeouts: Vec<_> = rows.iter().map(|row| format!("{} s", row.scenario.timeout_ms / 1e3)).collect();
     distinct(timeouts.iter().map(String::as_str)).join(" or ")
 }
 
 /// States what the shares of these faults refer to, with the faults' lengths. Returns `None` if no row has a share.
-pub(crate) fn shares_note(rows: &[&Row], names: &[&str]) -> Option<String> {
+pub(crate) fn shares_note(rows: &[&ScenarioResult], names: &[&str]) -> Option<String> {
     let mut lengths: Vec<(String, Vec<&str>)> = Vec::new();
     for &name in names {
         let Some(length_ns) = rows.iter().filter_map(|row| fault_length_ns(row, name)).min() else {
@@ -130,7 +129,7 @@ pub(crate) fn shares_note(rows: &[&Row], names: &[&str]) -> Option<String> {
 
 /// Returns the time for which a fault was in force, if it has a share. That is the time of its shortest cycle, because
 /// the others took longer to inject or undo the fault.
-fn fault_length_ns(row: &Row, name: &str) -> Option<u64> {
+fn fault_length_ns(row: &ScenarioResult, name: &str) -> Option<u64> {
     let fault = row.faults.iter().find(|fault| fault.fault == name)?;
     fault.metric(metric::AVAILABILITY_RATIO)?;
     if name != TIMELINE {
@@ -143,12 +142,12 @@ fn fault_length_ns(row: &Row, name: &str) -> Option<u64> {
 }
 
 /// Returns the names of all faults, in order of first appearance.
-pub fn fault_names<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
+pub fn fault_names<'a>(rows: &[&'a ScenarioResult]) -> Vec<&'a str> {
     distinct(rows.iter().flat_map(|row| &row.faults).map(|fault| fault.fault.as_str()))
 }
 
 /// Returns the note for a measured fault that exceeds the protocol's tolerance, or `None` for any other fault.
-pub(super) fn tolerance_note(row: &Row, fault: &FaultResult) -> Option<String> {
+pub(super) fn tolerance_note(row: &ScenarioResult, fault: &FaultResult) -> Option<String> {
     let about = format!("{}, {}", fault.fault, row.protocol);
     if fault.tolerated || fault.not_measured.is_some() {
         return None;
@@ -174,7 +173,7 @@ pub(super) fn tolerance_note(row: &Row, fault: &FaultResult) -> Option<String> {
 }
 
 /// Returns a note on how long the restart from the log took.
-fn restart_note(row: &Row, fault: &FaultResult) -> Option<String> {
+fn restart_note(row: &ScenarioResult, fault: &FaultResult) -> Option<String> {
     let took = fault.metric(metric::RESTART_NS)?;
     Some(format!(
         "{}, {}: the restart took {}",
@@ -185,7 +184,7 @@ fn restart_note(row: &Row, fault: &FaultResult) -> Option<String> {
 }
 
 /// Returns a note on the p90 and the longest outage, if the fault was injected often enough.
-fn worst_outage_note(row: &Row, fault: &FaultResult) -> Option<String> {
+fn worst_outage_note(row: &ScenarioResult, fault: &FaultResult) -> Option<String> {
     let [most, longest] = [metric::UNAVAILABILITY_NS_P90, &metric::UNAVAILABILITY_NS.with(Variant::Highest)]
         .map(|key| fault.number(key));
     let [most, longest] = [most?, longest?].map(|number| number.value_text());
@@ -197,7 +196,7 @@ fn worst_outage_note(row: &Row, fault: &FaultResult) -> Option<String> {
 }
 
 /// Lists the faults that were not measured, with one line per reason.
-pub fn faults_not_measured(row: &Row) -> Vec<String> {
+pub fn faults_not_measured(row: &ScenarioResult) -> Vec<String> {
     let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
     for fault in &row.faults {
         let Some(why) = &fault.not_measured else { continue };
@@ -215,7 +214,7 @@ pub fn faults_not_measured(row: &Row) -> Vec<String> {
 }
 
 /// Summarizes how many of a row's acknowledged commands were lost or applied twice, over all its faults.
-pub(super) fn safety_summary(row: &Row) -> String {
+pub(super) fn safety_summary(row: &ScenarioResult) -> String {
     let sum = |of: fn(&FaultResult) -> u64| row.faults.iter().map(of).sum::<u64>();
     let cycles: usize = row.faults.iter().map(|fault| fault.cycles.len()).sum();
     if row.commands_lost().is_none() && row.reads_missed_writes() {

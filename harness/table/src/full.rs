@@ -1,8 +1,7 @@
 //! The full tables of a run: for each scenario a heading, the tables of its layout, and the notes.
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
 
 use crate::column::Column;
 use crate::grouping::{NAME_CLASH_WARNING, by_table, share_a_table};
@@ -18,12 +17,13 @@ const MAX_UNSPLIT_HEADING: usize = 9;
 /// Renders the full tables of each scenario, in order of first appearance.
 ///
 /// Times are response times, from the moment a request was due. Below each value is its 95 % interval or its range.
-pub fn full_tables(rows: &[Row]) -> String {
+pub fn full_tables(rows: &[ScenarioResult]) -> String {
     // The heading describes what was run, so only rows with the same heading share a table.
     let tables = by_table(rows, |a, b| heading(a) == heading(b));
-    let shown = |(index, rows): (usize, &Vec<&Row>)| {
-        let is_namesake =
-            |other: &&Row| other.plan.name == rows[0].plan.name && !share_a_table(other, rows[0]);
+    let shown = |(index, rows): (usize, &Vec<&ScenarioResult>)| {
+        let is_namesake = |other: &&ScenarioResult| {
+            other.scenario.name == rows[0].scenario.name && !share_a_table(other, rows[0])
+        };
         let warning =
             tables[..index].iter().flatten().any(is_namesake).then(|| format!("\n{NAME_CLASH_WARNING}"));
         format!("{}{}\n{}{}", heading(rows[0]), warning.unwrap_or_default(), render_body(rows), notes(rows))
@@ -31,15 +31,15 @@ pub fn full_tables(rows: &[Row]) -> String {
     tables.iter().enumerate().map(shown).collect::<Vec<_>>().join("\n\n")
 }
 
-fn render_body(rows: &[&Row]) -> String {
+fn render_body(rows: &[&ScenarioResult]) -> String {
     let Layout { full, details, .. } = Layout::of(rows);
     let first = (!full.is_empty()).then(|| render_table(&full, rows));
     let parts = first.into_iter().chain(details.iter().map(|render| render(rows)));
     parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
 
-fn heading(row: &Row) -> String {
-    let scenario = &row.plan;
+fn heading(row: &ScenarioResult) -> String {
+    let scenario = &row.scenario;
     let about = if scenario.about.is_empty() { String::new() } else { format!(": {}", scenario.about) };
     let mut heading = format!("{}{about}\n{}", scenario.name, Layout::of(&[row]).conditions);
     for phase in scenario.measured_phases() {
@@ -51,8 +51,8 @@ fn heading(row: &Row) -> String {
 }
 
 /// Describes the links' delay, jitter, loss, duplication and bandwidth. Returns `None` for ideal links.
-pub(crate) fn describe_links(plan: &Plan) -> Option<String> {
-    let network = &plan.network;
+pub(crate) fn describe_links(scenario: &Scenario) -> Option<String> {
+    let network = &scenario.network;
     let mut traits = Vec::new();
     if network.delay_ms > 0.0 {
         traits.push(format!("{} ms delay", network.delay_ms));
@@ -72,7 +72,7 @@ pub(crate) fn describe_links(plan: &Plan) -> Option<String> {
     (!traits.is_empty()).then(|| traits.join(", "))
 }
 
-fn render_table(columns: &[Column], rows: &[&Row]) -> String {
+fn render_table(columns: &[Column], rows: &[&ScenarioResult]) -> String {
     let head = |column: &Column| match column.head.len() > MAX_UNSPLIT_HEADING {
         true => column.head.replace('/', "/\n").replace(" (", "\n("),
         false => column.head.clone(),
@@ -82,7 +82,7 @@ fn render_table(columns: &[Column], rows: &[&Row]) -> String {
     render_wide_table(&heads, &rows.iter().map(|row| row_cells(columns, row)).collect::<Vec<_>>())
 }
 
-fn row_cells(columns: &[Column], row: &Row) -> Vec<String> {
+fn row_cells(columns: &[Column], row: &ScenarioResult) -> Vec<String> {
     let mut name = row.row_name();
     if !row.disturbed.is_empty() {
         name += " *";
@@ -118,11 +118,11 @@ mod tests {
         let mut results = sample();
         results[1].metrics.retain(|metric| metric.key.name() != "cpu_ns_per_commit");
         let mut low = results[0].clone();
-        low.plan.name = "low_load".into();
-        low.plan.about.clear();
-        low.plan.phases[1].ramp = None;
-        low.plan.network.delay_ms = 0.5;
-        low.plan.network.loss = 0.01;
+        low.scenario.name = "low_load".into();
+        low.scenario.about.clear();
+        low.scenario.phases[1].ramp = None;
+        low.scenario.network.delay_ms = 0.5;
+        low.scenario.network.loss = 0.01;
         low.settings.clear();
         results.push(low);
         let shown = full_tables(&results);
@@ -147,7 +147,7 @@ mod tests {
             "command 12 was acknowledged and is gone".into(),
         ];
         let mut failed = sample().remove(1);
-        failed.plan.storage = StorageConfig::Wal;
+        failed.scenario.storage = StorageConfig::Wal;
         failed.outcome = Outcome::Failed { reason: "no leader within 10 s".into() };
         let mut unchecked = sample().remove(1);
         unchecked.protocol = "hasty".into();
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn rows_without_spinning_get_a_note() {
         let mut rows = sample();
-        let said = |rows: &[Row]| crate::response_notes(&[&rows[0], &rows[1]]).join("\n");
+        let said = |rows: &[ScenarioResult]| crate::response_notes(&[&rows[0], &rows[1]]).join("\n");
         let spun = Metric::measured(metric::SPIN_CPU_NS_PER_REQUEST, 9e4, None, 1);
         rows[0].metrics.push(spun.clone());
         assert!(said(&rows).contains("For openraft, threads slept"), "{}", said(&rows));
@@ -191,7 +191,7 @@ mod tests {
             let steps = [("commit".to_string(), commit)].into();
             vec![ClusterQuorums { replicas: 3, steps }]
         };
-        let said = |rows: &[Row]| notes::quorum_notes(&rows.iter().collect::<Vec<_>>());
+        let said = |rows: &[ScenarioResult]| notes::quorum_notes(&rows.iter().collect::<Vec<_>>());
         let mut rows = sample();
         assert_eq!(said(&rows), [""; 0], "older results have none");
         rows.push(rows[0].clone());

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 
 /// The warning for a table whose scenario has the same name as an earlier table's.
 pub const NAME_CLASH_WARNING: &str = "An earlier table has the same scenario name but a different kind of measurement or different events, so don't compare the two";
@@ -17,19 +17,23 @@ pub fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
 
 /// Returns whether two rows have the same scenario name and kind of work, and the same events in episodes of the same
 /// name.
-pub fn share_a_table(a: &Row, b: &Row) -> bool {
-    let kind = |row: &Row| (discriminant(&row.plan.work), row.plan.work.is_virtual(), row.topic());
-    a.plan.name == b.plan.name && kind(a) == kind(b) && (a.plan.work == b.plan.work || a.had_same_events(b))
+pub fn share_a_table(a: &ScenarioResult, b: &ScenarioResult) -> bool {
+    let kind = |row: &ScenarioResult| {
+        (discriminant(&row.scenario.work), row.scenario.work.is_virtual(), row.topic())
+    };
+    a.scenario.name == b.scenario.name
+        && kind(a) == kind(b)
+        && (a.scenario.work == b.scenario.work || a.had_same_events(b))
 }
 
 /// Groups rows into tables, in order of first appearance. `also` is an additional condition for two rows to share a
 /// table.
 pub fn by_table<'a>(
-    rows: impl IntoIterator<Item = &'a Row>,
-    also: impl Fn(&Row, &Row) -> bool,
-) -> Vec<Vec<&'a Row>> {
-    let rows: Vec<&Row> = rows.into_iter().collect();
-    let mut tables: Vec<Vec<&Row>> = Vec::new();
+    rows: impl IntoIterator<Item = &'a ScenarioResult>,
+    also: impl Fn(&ScenarioResult, &ScenarioResult) -> bool,
+) -> Vec<Vec<&'a ScenarioResult>> {
+    let rows: Vec<&ScenarioResult> = rows.into_iter().collect();
+    let mut tables: Vec<Vec<&ScenarioResult>> = Vec::new();
     for (row, table) in rows.iter().zip(table_numbers(&rows, also)) {
         tables.resize(tables.len().max(table + 1), Vec::new());
         tables[table].push(row);
@@ -38,13 +42,16 @@ pub fn by_table<'a>(
 }
 
 /// Returns the index of each row's table in the result of [`by_table`].
-pub fn table_numbers(rows: &[&Row], also: impl Fn(&Row, &Row) -> bool) -> Vec<usize> {
+pub fn table_numbers(
+    rows: &[&ScenarioResult],
+    also: impl Fn(&ScenarioResult, &ScenarioResult) -> bool,
+) -> Vec<usize> {
     // For each table, one row for each work in it. Its other rows would give the same answers.
-    let mut samples: Vec<Vec<&Row>> = Vec::new();
+    let mut samples: Vec<Vec<&ScenarioResult>> = Vec::new();
     let mut by_scenario: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     let mut numbers = Vec::new();
     for &row in rows {
-        let namesakes = by_scenario.entry(&row.plan.name).or_default();
+        let namesakes = by_scenario.entry(&row.scenario.name).or_default();
         let fitting = namesakes.iter().copied().find(|&table| {
             samples[table].iter().all(|other| share_a_table(other, row)) && also(samples[table][0], row)
         });
@@ -53,7 +60,7 @@ pub fn table_numbers(rows: &[&Row], also: impl Fn(&Row, &Row) -> bool) -> Vec<us
             namesakes.push(table);
             samples.push(Vec::new());
         }
-        if samples[table].iter().all(|other| other.plan.work != row.plan.work) {
+        if samples[table].iter().all(|other| other.scenario.work != row.scenario.work) {
             samples[table].push(row);
         }
         numbers.push(table);
@@ -70,7 +77,7 @@ mod tests {
     const CUT: &str = "{ kind = 'cut', target = 'follower', at_s = 0.2, for_s = 0.5 }";
     const PAUSE: &str = "{ kind = 'pause', target = 'leader', at_s = 0.2, for_s = 0.3 }";
 
-    fn row_with_events(list: &str, events: &[&str]) -> Row {
+    fn row_with_events(list: &str, events: &[&str]) -> ScenarioResult {
         planned(&format!("{{ kind = 'virtual_fault_tolerance', {list} = [{}] }}", events.join(", ")))
     }
 

@@ -1,7 +1,7 @@
 //! The tables of the latency measurement: all percentiles, and the breakdown of a request's time.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_load::load::LatencyPart;
 
 use super::numbers::{format_with_bounds, render_wide_table};
@@ -31,8 +31,8 @@ const PART_HEADS: [&str; 8] = [
 ];
 
 /// Renders the percentiles and the breakdown of the rows that have them. Returns an empty string if no row does.
-pub fn latency_table(rows: &[&Row]) -> String {
-    let rows: Vec<&Row> =
+pub fn latency_table(rows: &[&ScenarioResult]) -> String {
+    let rows: Vec<&ScenarioResult> =
         shown_rows(rows).filter(|result| result.metric(metric::RESPONSE_NS_MEAN).is_some()).collect();
     if rows.is_empty() {
         return String::new();
@@ -59,7 +59,7 @@ pub fn latency_table(rows: &[&Row]) -> String {
     )
 }
 
-fn part_row(result: &Row) -> Vec<String> {
+fn part_row(result: &ScenarioResult) -> Vec<String> {
     let time = |key: &Key| {
         let metric = result.metric(key);
         metric.map_or_else(|| NOTHING.into(), |metric| quantity::in_unit(metric.value, "ns"))

@@ -10,9 +10,8 @@ mod path;
 mod sweep;
 
 use consensus_bench_data::metric::Key;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::{Arrivals, Work};
 
 pub use loads::is_rising;
 pub(crate) use loads::offered_rate_column;
@@ -39,10 +38,10 @@ pub struct Layout {
     pub(crate) full: Vec<Column>,
     /// Functions that render further full tables, whose lines are phases, rates, cells or faults. A table without lines
     /// is an empty string.
-    pub(crate) details: Vec<fn(&[&Row]) -> String>,
+    pub(crate) details: Vec<fn(&[&ScenarioResult]) -> String>,
 }
 
-type KeyFn = dyn Fn(&Row) -> Option<Key>;
+type KeyFn = dyn Fn(&ScenarioResult) -> Option<Key>;
 
 /// The main metric of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,10 +54,10 @@ pub struct Headline {
 
 impl Layout {
     /// Returns the layout of rows that [share a table](crate::share_a_table).
-    pub fn of(rows: &[&Row]) -> Layout {
+    pub fn of(rows: &[&ScenarioResult]) -> Layout {
         let Some(&first) = rows.first() else { return Layout::default() };
         let shown = &crate::shown_rows(rows).collect::<Vec<_>>();
-        match &first.plan.work {
+        match &first.scenario.work {
             Work::Load => loads::load(first, shown),
             Work::Latency => loads::latency(first, shown),
             Work::Resources => loads::resources(first),
@@ -74,7 +73,7 @@ impl Layout {
     }
 
     /// Returns the key of a row's headline. Its cluster size and load may differ from those of other rows.
-    pub fn headline_of(&self, row: &Row) -> Key {
+    pub fn headline_of(&self, row: &ScenarioResult) -> Key {
         self.headline_key.as_ref().and_then(|of| of(row)).unwrap_or_else(|| self.headline.metric.clone())
     }
 }
@@ -86,20 +85,23 @@ impl Headline {
 }
 
 /// Returns the scenario's description, or `otherwise` if it has none.
-pub(crate) fn description_or(row: &Row, otherwise: &str) -> String {
-    if row.plan.about.is_empty() { otherwise.into() } else { row.plan.about.clone() }
+pub(crate) fn description_or(row: &ScenarioResult, otherwise: &str) -> String {
+    if row.scenario.about.is_empty() { otherwise.into() } else { row.scenario.about.clone() }
 }
 
 /// Describes the cluster and the requests of an open loop.
-fn describe_open_loop(row: &Row) -> String {
-    let arrivals = match row.plan.arrivals {
+fn describe_open_loop(row: &ScenarioResult) -> String {
+    let arrivals = match row.scenario.arrivals {
         Arrivals::Constant => "constant",
         Arrivals::Poisson => "Poisson",
     };
-    format!("{} replicas, {}-byte payloads, {arrivals} arrivals", row.plan.replicas, row.plan.payload_bytes)
+    format!(
+        "{} replicas, {}-byte payloads, {arrivals} arrivals",
+        row.scenario.replicas, row.scenario.payload_bytes
+    )
 }
 
 /// Describes the requests of work that defines its own cluster sizes and loads.
-fn describe_closed_loop(row: &Row) -> String {
-    format!("{}-byte payloads, closed loop", row.plan.payload_bytes)
+fn describe_closed_loop(row: &ScenarioResult) -> String {
+    format!("{}-byte payloads, closed loop", row.scenario.payload_bytes)
 }

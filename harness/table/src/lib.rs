@@ -5,8 +5,7 @@
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
-use consensus_bench_data::results::{Outcome, verdict_of};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Outcome, ScenarioResult, verdict_of};
 use consensus_bench_data::scenario::PhaseKind;
 
 mod answer;
@@ -75,7 +74,7 @@ pub use {
 };
 
 /// Returns the rows whose numbers may be shown.
-pub(crate) fn shown_rows<'a>(rows: &[&'a Row]) -> impl Iterator<Item = &'a Row> {
+pub(crate) fn shown_rows<'a>(rows: &[&'a ScenarioResult]) -> impl Iterator<Item = &'a ScenarioResult> {
     rows.iter().copied().filter(|row| shows_numbers(row))
 }
 
@@ -93,14 +92,14 @@ enum OmissionReason {
 }
 
 /// Returns the reason why a result's numbers must not be shown, or `None` if they may be.
-fn omission_reason(row: &Row) -> Option<OmissionReason> {
+fn omission_reason(row: &ScenarioResult) -> Option<OmissionReason> {
     if let Some(why) = row.exact.as_ref().and_then(|exact| exact.not_simulated.clone()) {
         return Some(OmissionReason::NotMeasured(why));
     }
     match &row.outcome {
         // Each fault runs on its own cluster, so its numbers are valid even if another fault's run failed.
         Outcome::Unsafe | Outcome::Failed { .. } if has_measured_fault(row) => None,
-        // Older versions stored no numbers for a documented loss of writes.
+        // A stored row may lack the numbers of a documented loss of writes.
         Outcome::Unsafe if verdict_of(row).is_documented_loss() => {
             Some(OmissionReason::Withheld("writes were lost, as documented"))
         }
@@ -127,17 +126,17 @@ impl OmissionReason {
     }
 }
 
-fn has_measured_fault(row: &Row) -> bool {
+fn has_measured_fault(row: &ScenarioResult) -> bool {
     row.faults.iter().any(|fault| fault.not_measured.is_none() && !fault.metrics.is_empty())
 }
 
 /// Returns whether a result's numbers may be shown.
-pub fn shows_numbers(row: &Row) -> bool {
+pub fn shows_numbers(row: &ScenarioResult) -> bool {
     omission_reason(row).is_none()
 }
 
 /// Describes why a result has no numbers to show, or returns `None` if it has some.
-pub fn missing_numbers(row: &Row) -> Option<String> {
+pub fn missing_numbers(row: &ScenarioResult) -> Option<String> {
     omission_reason(row).map(|reason| match reason {
         OmissionReason::Withheld(why) => format!("withheld: {why}"),
         OmissionReason::Failed(why) => format!("failed: {why}"),
@@ -146,6 +145,6 @@ pub fn missing_numbers(row: &Row) -> Option<String> {
 }
 
 /// Returns whether a row's load has a phase of stress.
-pub(crate) fn is_stress(row: &Row) -> bool {
-    row.plan.phases.iter().any(|phase| phase.kind == PhaseKind::Stress)
+pub(crate) fn is_stress(row: &ScenarioResult) -> bool {
+    row.scenario.phases.iter().any(|phase| phase.kind == PhaseKind::Stress)
 }

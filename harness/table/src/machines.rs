@@ -1,8 +1,7 @@
 //! The note on the simulated machines that accompanies a table in virtual time.
 
-use consensus_bench_data::plan::Deployment;
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::{Deployment, StorageConfig};
 use consensus_bench_data::topology;
 
 use crate::{election_time_out, quantity};
@@ -11,17 +10,17 @@ const UNSHARED_LINKS_NOTE: &str = "Links do not share bandwidth, and client traf
                          protocols whose clients send to every replica; `[scenario.deployment]` gives each replica one network card";
 
 /// Describes a row's deployment, and warns if links without a shared network card are unrealistically fast.
-pub fn machines_note(row: &Row) -> Option<String> {
-    let has_card = row.plan.deployment.as_ref().is_some_and(|deployment| deployment.card().is_some());
+pub fn machines_note(row: &ScenarioResult) -> Option<String> {
+    let has_card = row.scenario.deployment.as_ref().is_some_and(|deployment| deployment.card().is_some());
     let has_limit =
         |name: &&str| topology::resolve(name).is_ok_and(|known| known.bandwidth_bytes_per_s.is_some());
-    let warning = (!has_card && row.plan.work.topologies().iter().any(has_limit))
+    let warning = (!has_card && row.scenario.work.topologies().iter().any(has_limit))
         .then(|| UNSHARED_LINKS_NOTE.to_string());
     // State the timeouts, because they may have been raised to allow for the network card's backlog.
-    let is_stated = has_card && row.plan.timing.is_some() && row.plan.work.event_load().is_none();
+    let is_stated = has_card && row.scenario.timing.is_some() && row.scenario.work.event_load().is_none();
     let time_outs =
         election_time_out(row).filter(|_| is_stated).map(|span| format!("Election time-outs are {span}"));
-    row.plan
+    row.scenario
         .deployment
         .iter()
         .map(|deployment| format!("Each replica has {}", describe_machine(deployment)))
@@ -32,9 +31,9 @@ pub fn machines_note(row: &Row) -> Option<String> {
 }
 
 /// Names the parts of a real deployment that would change this row's rates, but are not simulated.
-fn not_modelled_note(row: &Row) -> Option<String> {
-    row.plan.deployment.as_ref()?;
-    let disk = (row.plan.storage == StorageConfig::Wal).then_some("the bandwidth of disks");
+fn not_modelled_note(row: &ScenarioResult) -> Option<String> {
+    row.scenario.deployment.as_ref()?;
+    let disk = (row.scenario.storage == StorageConfig::Wal).then_some("the bandwidth of disks");
     let has_reads = row.settings.get("read_percent").is_some_and(|&percent| percent > 0.0);
     let reads =
         has_reads.then_some("reads that a follower answers alone, so more replicas serve no more reads");

@@ -18,7 +18,7 @@ pub use terminal::{empty_table, lines_of};
 #[derive(Clone, Debug, Default)]
 pub struct Table {
     heads: Vec<Cell>,
-    rows: Vec<Row>,
+    rows: Vec<ScenarioResult>,
     /// The right-aligned columns, or `None` for all but the first.
     right: Option<Vec<usize>>,
     is_ruled: bool,
@@ -29,7 +29,7 @@ pub struct Table {
 }
 
 #[derive(Clone, Debug)]
-enum Row {
+enum ScenarioResult {
     /// A heading for the rows below it.
     Heading(String),
     Cells {
@@ -105,7 +105,7 @@ impl Table {
     /// Adds a row that may belong to a protocol. An HTML page hides the row when it hides that protocol.
     pub fn add_row_of(&mut self, protocol: Option<&str>, cells: impl IntoIterator<Item = impl Into<Cell>>) {
         let cells = cells.into_iter().map(Into::into).collect();
-        self.rows.push(Row::Cells { cells, protocol: protocol.map(Into::into) });
+        self.rows.push(ScenarioResult::Cells { cells, protocol: protocol.map(Into::into) });
     }
 
     /// Adds several rows.
@@ -124,7 +124,7 @@ impl Table {
 
     /// Adds a heading for the rows that follow.
     pub fn add_heading(&mut self, heading: impl Into<String>) {
-        self.rows.push(Row::Heading(heading.into()));
+        self.rows.push(ScenarioResult::Heading(heading.into()));
     }
 
     /// Returns whether the table has no rows.
@@ -146,19 +146,19 @@ impl Table {
         if self.rows.is_empty() {
             return vec![table(&[])];
         }
-        let group = |rows: &[Row]| match rows {
-            [Row::Heading(text)] => heading(text),
-            _ => table(&rows.iter().filter_map(Row::cells).collect::<Vec<_>>()),
+        let group = |rows: &[ScenarioResult]| match rows {
+            [ScenarioResult::Heading(text)] => heading(text),
+            _ => table(&rows.iter().filter_map(ScenarioResult::cells).collect::<Vec<_>>()),
         };
         self.rows.chunk_by(|one, next| one.cells().is_some() && next.cells().is_some()).map(group).collect()
     }
 }
 
-impl Row {
+impl ScenarioResult {
     fn cells(&self) -> Option<&[Cell]> {
         match self {
-            Row::Heading(_) => None,
-            Row::Cells { cells, .. } => Some(cells),
+            ScenarioResult::Heading(_) => None,
+            ScenarioResult::Cells { cells, .. } => Some(cells),
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::row::{Features, Row};
+use consensus_bench_data::results::{Features, ScenarioResult};
+use consensus_bench_data::scenario::Work;
 
 /// The most characters of a name before its settings are shortened, which leaves half of 80 columns to the numbers.
 const MAX_NAME_CHARS: usize = 40;
@@ -13,18 +13,18 @@ const SHORT_WORDS: usize = 2;
 /// The [names](name_among) of a set of rows. They are found together, because each depends on all the others.
 #[derive(Clone, Debug)]
 pub struct RowNames<'a> {
-    rows: Vec<&'a Row>,
+    rows: Vec<&'a ScenarioResult>,
     /// The names, by the addresses of their rows.
     names: BTreeMap<usize, String>,
 }
 
 impl<'a> RowNames<'a> {
     /// Names the rows, in time linear in their number.
-    pub fn among(rows: impl IntoIterator<Item = &'a Row>) -> RowNames<'a> {
-        let rows: Vec<&Row> = rows.into_iter().collect();
-        let mut namesakes: BTreeMap<(&str, &str), Vec<&Row>> = BTreeMap::new();
+    pub fn among(rows: impl IntoIterator<Item = &'a ScenarioResult>) -> RowNames<'a> {
+        let rows: Vec<&ScenarioResult> = rows.into_iter().collect();
+        let mut namesakes: BTreeMap<(&str, &str), Vec<&ScenarioResult>> = BTreeMap::new();
         for row in &rows {
-            namesakes.entry((&row.protocol, &row.plan.name)).or_default().push(row);
+            namesakes.entry((&row.protocol, &row.scenario.name)).or_default().push(row);
         }
         let mut names = BTreeMap::new();
         for alike in namesakes.values() {
@@ -34,7 +34,7 @@ impl<'a> RowNames<'a> {
     }
 
     /// Returns a row's name among these rows, whether or not it is one of them.
-    pub fn of(&self, row: &Row) -> String {
+    pub fn of(&self, row: &ScenarioResult) -> String {
         self.names
             .get(&address_of(row))
             .cloned()
@@ -42,25 +42,26 @@ impl<'a> RowNames<'a> {
     }
 }
 
-fn address_of(row: &Row) -> usize {
+fn address_of(row: &ScenarioResult) -> usize {
     std::ptr::from_ref(row).addr()
 }
 
 /// Returns a row's name among `all`: its protocol, and what tells it from that protocol's other rows of its scenario, as
 /// in `raft-rs linger_us=8 [tcp]`.
-pub fn name_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> String {
+pub fn name_among<'a>(all: impl Iterator<Item = &'a ScenarioResult>, row: &ScenarioResult) -> String {
     names_of_namesakes(&with_namesakes(all, row)).swap_remove(0)
 }
 
 /// Returns the names of one or more rows that have the same protocol and scenario.
-fn names_of_namesakes(alike: &[&Row]) -> Vec<String> {
+fn names_of_namesakes(alike: &[&ScenarioResult]) -> Vec<String> {
     let first = alike[0];
     let mut differences = differences(alike);
     let longest = differences.iter().map(Difference::width).sum::<usize>() + first.protocol.chars().count();
     if longest > MAX_NAME_CHARS {
         shorten(&mut differences);
     }
-    let media: [fn(&Row) -> &'static str; 2] = [Row::network_name, |row| row.plan.storage.name()];
+    let media: [fn(&ScenarioResult) -> &'static str; 2] =
+        [ScenarioResult::network_name, |row| row.scenario.storage.name()];
     let differing: Vec<_> =
         media.iter().filter(|of| alike.iter().any(|other| of(other) != of(first))).collect();
     let mut names = Vec::new();
@@ -80,20 +81,25 @@ fn names_of_namesakes(alike: &[&Row]) -> Vec<String> {
 
 /// Returns the settings, cargo features, cluster size, rate and delay that tell each row from the others, each in full as
 /// `NAME=VALUE`. The rows have the same protocol and scenario.
-pub fn variants(rows: &[&Row]) -> Vec<Vec<String>> {
+pub fn variants(rows: &[&ScenarioResult]) -> Vec<Vec<String>> {
     let differences = differences(rows);
     (0..rows.len()).map(|index| differences.iter().filter_map(|one| one.of_row(index)).collect()).collect()
 }
 
 /// Returns a row's protocol with what a sweep has varied in it, for tables that have the network in their heading.
-pub(crate) fn name_with_variant(row: &Row) -> String {
+pub(crate) fn name_with_variant(row: &ScenarioResult) -> String {
     [std::slice::from_ref(&row.protocol), &row.variant].concat().join(" ")
 }
 
 /// Returns the row, followed by the other rows of its protocol and scenario.
-fn with_namesakes<'a: 'b, 'b>(all: impl Iterator<Item = &'a Row>, row: &'b Row) -> Vec<&'b Row> {
-    let is_namesake = |other: &&Row| {
-        other.protocol == row.protocol && other.plan.name == row.plan.name && !std::ptr::eq(*other, row)
+fn with_namesakes<'a: 'b, 'b>(
+    all: impl Iterator<Item = &'a ScenarioResult>,
+    row: &'b ScenarioResult,
+) -> Vec<&'b ScenarioResult> {
+    let is_namesake = |other: &&ScenarioResult| {
+        other.protocol == row.protocol
+            && other.scenario.name == row.scenario.name
+            && !std::ptr::eq(*other, row)
     };
     let mut alike = vec![row];
     all.filter(is_namesake).for_each(|other| alike.push(other));
@@ -109,7 +115,11 @@ struct Difference {
 
 impl Difference {
     /// Returns `None` if all rows have the same value.
-    fn of(name: &str, rows: &[&Row], value: impl Fn(&Row) -> String) -> Option<Difference> {
+    fn of(
+        name: &str,
+        rows: &[&ScenarioResult],
+        value: impl Fn(&ScenarioResult) -> String,
+    ) -> Option<Difference> {
         let values: Vec<_> = rows.iter().map(|row| Some(value(row))).collect();
         values.iter().any(|value| *value != values[0]).then(|| Difference { name: name.into(), values })
     }
@@ -124,33 +134,33 @@ impl Difference {
     }
 }
 
-fn differences(rows: &[&Row]) -> Vec<Difference> {
+fn differences(rows: &[&ScenarioResult]) -> Vec<Difference> {
     let names: BTreeSet<&String> = rows.iter().flat_map(|row| row.settings.keys()).collect();
     let settings = names.into_iter().map(|name| {
         Difference::of(name, rows, |row| row.settings.get(name).map_or("default".into(), f64::to_string))
     });
-    let sizes = |row: &Row| match row.plan.work {
-        Work::Events { .. } => row.plan.replicas.to_string(),
-        _ => row.plan.sizes().iter().map(usize::to_string).collect::<Vec<_>>().join(","),
+    let sizes = |row: &ScenarioResult| match row.scenario.work {
+        Work::Events { .. } => row.scenario.replicas.to_string(),
+        _ => row.scenario.sizes().iter().map(usize::to_string).collect::<Vec<_>>().join(","),
     };
     let cluster = [
         Difference::of("replicas", rows, sizes),
         Difference::of("rate", rows, |row| {
             constant_rate_per_s(row).map_or("varied".into(), |rate| rate.to_string())
         }),
-        Difference::of("delay_ms", rows, |row| row.plan.network.delay_ms.to_string()),
+        Difference::of("delay_ms", rows, |row| row.scenario.network.delay_ms.to_string()),
     ];
     settings.chain(cluster).flatten().chain(differing_features(rows)).collect()
 }
 
 /// Returns the rate of a row whose load is constant. A rising load is fitted to each run, so it tells no rows apart.
-fn constant_rate_per_s(row: &Row) -> Option<f64> {
-    match &row.plan.work {
+fn constant_rate_per_s(row: &ScenarioResult) -> Option<f64> {
+    match &row.scenario.work {
         Work::Events { load, .. } => Some(load.rate_per_s),
         Work::Load | Work::Latency | Work::Resources
-            if row.plan.phases.iter().all(|phase| phase.ramp.is_none()) =>
+            if row.scenario.phases.iter().all(|phase| phase.ramp.is_none()) =>
         {
-            row.plan.constant_rate_per_s()
+            row.scenario.constant_rate_per_s()
         }
         _ => None,
     }
@@ -158,7 +168,7 @@ fn constant_rate_per_s(row: &Row) -> Option<f64> {
 
 /// Returns the cargo features that differ. One feature often enables others, so of those that go together only the first
 /// is named.
-fn differing_features(rows: &[&Row]) -> Vec<Difference> {
+fn differing_features(rows: &[&ScenarioResult]) -> Vec<Difference> {
     let builds: Vec<&Features> = rows.iter().filter_map(|row| row.features.as_ref()).collect();
     if builds.iter().all(|build| *build == builds[0]) {
         return Vec::new();
@@ -193,12 +203,12 @@ mod tests {
 
     use super::*;
 
-    fn row(protocol: &str, settings: &[(&str, f64)]) -> Row {
+    fn row(protocol: &str, settings: &[(&str, f64)]) -> ScenarioResult {
         let settings = settings.iter().map(|&(name, value)| (name.into(), value)).collect();
-        Row { protocol: protocol.into(), settings, ..sample_run().rows.remove(0) }
+        ScenarioResult { protocol: protocol.into(), settings, ..sample_run().results.remove(0) }
     }
 
-    fn names(rows: &[Row]) -> Vec<String> {
+    fn names(rows: &[ScenarioResult]) -> Vec<String> {
         let names = RowNames::among(rows.iter());
         assert!(rows.iter().all(|row| names.of(row) == name_among(rows.iter(), row)));
         rows.iter().map(|row| names.of(row)).collect()
@@ -206,12 +216,12 @@ mod tests {
 
     #[test]
     fn rows_under_different_constant_loads_are_told_apart() {
-        let plans = || consensus_bench_data::plan::Plans::of_profile("quick").unwrap();
+        let scenarios = || consensus_bench_data::scenario::Scenarios::of_profile("quick").unwrap();
         let mut rows = [row("a", &[]), row("a", &[])];
-        rows.iter_mut().for_each(|row| row.plan = plans().take("virtual_fault_tolerance").unwrap());
-        rows[1].plan.replicas = 5;
+        rows.iter_mut().for_each(|row| row.scenario = scenarios().take("virtual_fault_tolerance").unwrap());
+        rows[1].scenario.replicas = 5;
         for (row, rate_per_s) in rows.iter_mut().zip([500.0, 2000.0]) {
-            let Work::Events { load, .. } = &mut row.plan.work else { unreachable!() };
+            let Work::Events { load, .. } = &mut row.scenario.work else { unreachable!() };
             load.rate_per_s = rate_per_s;
         }
         assert_eq!(names(&rows), ["a replicas=3 rate=500", "a replicas=5 rate=2000"]);
@@ -226,8 +236,8 @@ mod tests {
         ];
         assert_eq!(names(&rows), ["a batch=default", "a batch=8", "b"]);
         rows[0] = rows[1].clone();
-        rows[0].plan.storage = StorageConfig::Wal;
-        rows[1].plan.storage = StorageConfig::Memory;
+        rows[0].scenario.storage = StorageConfig::Wal;
+        rows[1].scenario.storage = StorageConfig::Memory;
         assert_eq!(names(&rows), ["a [wal]", "a [memory]", "b"]);
     }
 
@@ -236,7 +246,7 @@ mod tests {
         let built = |own: &[&str]| {
             let own: BTreeSet<String> = own.iter().map(|name| name.to_string()).collect();
             let features = Features { libraries: [("raft".into(), own.clone())].into(), own };
-            Row { features: Some(features), ..row("a", &[]) }
+            ScenarioResult { features: Some(features), ..row("a", &[]) }
         };
         assert_eq!(names(&[row("a", &[]), built(&[]), built(&["fast"])]), ["a", "a fast=off", "a fast=on"]);
     }

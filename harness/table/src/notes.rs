@@ -1,11 +1,10 @@
 //! The notes below a scenario's table, which list whatever disturbed, invalidated or changed its rows.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::excludes_power_failures;
 use consensus_bench_data::results::{
-    NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, guarantee_in_words, quorums_in_words, verdict_of,
+    NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, excludes_power_failures, guarantee_in_words,
+    quorums_in_words, verdict_of,
 };
-use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};
 use super::timeline::{describe_timeline, timeline_departures};
@@ -14,10 +13,10 @@ use super::{RowNames, legend, missing_numbers, omission_reason, response_notes, 
 const CPU_PER_COMMIT_NOTE: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
 
 /// Returns the notes for a table of these rows.
-pub(super) fn notes(rows: &[&Row]) -> String {
+pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
     let mut notes = String::new();
     let mut note = |line: String| notes += &format!("\n{line}");
-    let loads = rows[0].plan.work.needs_phases() && !rows[0].plan.phases.is_empty();
+    let loads = rows[0].scenario.work.needs_phases() && !rows[0].scenario.phases.is_empty();
     let shown: Vec<_> = shown_rows(rows).collect();
     let numbers = shown.iter().flat_map(|row| row.sound_metrics().map(row.classifier()));
     legend(&numbers.collect::<Vec<_>>()).into_iter().for_each(&mut note);
@@ -95,7 +94,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
 }
 
 /// Returns a note on the protocols whose guarantee excludes crashes of machines, if there are any.
-pub fn note_on_power_failures(rows: &[&Row]) -> Option<String> {
+pub fn note_on_power_failures(rows: &[&ScenarioResult]) -> Option<String> {
     let weaker = rows.iter().filter(|row| excludes_power_failures(&row.promise));
     let names: std::collections::BTreeSet<_> = weaker.map(|row| row.protocol.as_str()).collect();
     let names: Vec<_> = names.into_iter().collect();
@@ -105,11 +104,11 @@ pub fn note_on_power_failures(rows: &[&Row]) -> Option<String> {
 
 /// Returns notes on the rows' guarantees and on their definitions of a commit, where these differ. Adapters describe a
 /// commit in their own words, so only the guarantee determines whether rows can be ranked together.
-pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
-    let promise = |row: &Row| {
+pub(super) fn guarantee_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+    let promise = |row: &ScenarioResult| {
         (!row.promise.is_empty() && row.protocol != NO_OP).then(|| guarantee_in_words(&row.promise))
     };
-    let commit = |row: &Row| Some(guarantee_in_words(&row.commit_means));
+    let commit = |row: &ScenarioResult| Some(guarantee_in_words(&row.commit_means));
     let lists = [
         ("These rows have different guarantees", group_by_text(rows, promise)),
         ("A commit means", group_by_text(rows, commit)),
@@ -123,7 +122,7 @@ pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
 }
 
 /// Formats a row's election timeout, which determines most outages. Returns `None` for protocols without elections.
-pub fn election_time_out(row: &Row) -> Option<String> {
+pub fn election_time_out(row: &ScenarioResult) -> Option<String> {
     let ends = row.election_window_ms();
     let elects = row.quorums.iter().all(|quorums| !quorums.steps.contains_key("write"));
     (ends[1] > 0.0 && elects && row.family != "gossip").then(|| format_range_ms(ends))
@@ -131,8 +130,8 @@ pub fn election_time_out(row: &Row) -> Option<String> {
 
 /// Returns notes on the rows that count reads as commits, with one line for each share of reads. This matters because a
 /// read costs less than a write.
-pub fn read_notes(rows: &[&Row]) -> Vec<String> {
-    let percent = |row: &Row| {
+pub fn read_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+    let percent = |row: &ScenarioResult| {
         let mut of_faults = row.faults.iter().flat_map(|fault| &fault.metrics);
         let counted = match of_faults.any(|metric| metric.key == metric::READS_UNAVAILABILITY_NS) {
             true => "; outages refer to writes",
@@ -157,16 +156,16 @@ pub fn held_back(share: f64) -> String {
 }
 
 /// Returns notes on the quorum size of each step. Protocols with the same quorums share a line.
-pub(super) fn quorum_notes(rows: &[&Row]) -> Vec<String> {
-    let words = |row: &Row| (!row.quorums.is_empty()).then(|| quorums_in_words(&row.quorums));
+pub(super) fn quorum_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+    let words = |row: &ScenarioResult| (!row.quorums.is_empty()).then(|| quorums_in_words(&row.quorums));
     let said = group_by_text(rows, words).into_iter();
     said.map(|(words, names)| format!("Quorums of {names}, in replicas: {words}")).collect()
 }
 
 /// Returns notes on heartbeat intervals and election timeouts. These may differ between rows, because servers have
 /// their own.
-fn timing_notes(rows: &[&Row]) -> Vec<String> {
-    let words = |row: &Row| {
+fn timing_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+    let words = |row: &ScenarioResult| {
         let elections = election_time_out(row).map(|span| format!(", elections after {span} of silence"));
         Some(format!("heartbeats every {} ms{}", row.timing.heartbeat_ms, elections.unwrap_or_default()))
     };
@@ -179,7 +178,10 @@ fn timing_notes(rows: &[&Row]) -> Vec<String> {
 
 /// Groups rows by the text that `words` returns for them, and returns each text with the rows' names. A protocol's name
 /// stands for all its rows if they have the same text.
-pub(crate) fn group_by_text(rows: &[&Row], words: impl Fn(&Row) -> Option<String>) -> Vec<(String, String)> {
+pub(crate) fn group_by_text(
+    rows: &[&ScenarioResult],
+    words: impl Fn(&ScenarioResult) -> Option<String>,
+) -> Vec<(String, String)> {
     let texts: Vec<_> = rows.iter().map(|row| words(row)).collect();
     let names = RowNames::among(rows.iter().copied());
     let mut said: Vec<(&String, Vec<String>)> = Vec::new();
@@ -221,7 +223,7 @@ fn describe_linearizability(found: &RegisterCheck) -> String {
 
 /// Formats a row's commands per proposal and messages per wake-up. A library with its own runtime reports only the
 /// former.
-fn format_batch_sizes(row: &Row) -> Option<String> {
+fn format_batch_sizes(row: &ScenarioResult) -> Option<String> {
     let shown = |key: &Key| row.metric(key).map(|metric| quantity::count(metric.value));
     let commands = shown(metric::COMMANDS_PER_PROPOSAL).filter(|_| omission_reason(row).is_none())?;
     let messages = shown(metric::MESSAGES_PER_WAKE_UP).unwrap_or_else(|| NOTHING.into());
@@ -265,7 +267,7 @@ mod tests {
             violated_keys: 0,
             stale_reads: 0,
         });
-        let with = |row: &Row, percent| {
+        let with = |row: &ScenarioResult, percent| {
             let mut row = row.clone();
             row.settings = [("read_percent".to_string(), percent)].into();
             row

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind, ScenarioResult};
+use consensus_bench_data::scenario::Work;
 
 use super::quantity::{self, NOTHING};
 use super::{RowNames, Table, is_stress};
@@ -61,7 +60,7 @@ pub fn values_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<S
 }
 
 /// Returns notes on the response times of these rows, such as which are mostly queueing and what the floor is.
-pub fn response_notes(rows: &[&Row]) -> Vec<String> {
+pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let names = RowNames::among(rows.iter().copied());
     let name = |row| names.of(row);
     let queueing = rows.iter().filter_map(|row| row.queueing().map(|why| format!("{} ({why})", name(row))));
@@ -88,7 +87,7 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
     if let Some(most) = spun.max_by(f64::total_cmp) {
         let most = quantity::in_unit(most, "ns");
         // The tables of a stress scenario and of latency show no CPU time.
-        if rows.iter().all(|row| !is_stress(row) && row.plan.work != Work::Latency) {
+        if rows.iter().all(|row| !is_stress(row) && row.scenario.work != Work::Latency) {
             notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
         }
         // Within one run either all rows spin or none does, but a table may hold rows of several runs.
@@ -105,12 +104,13 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
 
 /// Returns a note if a row could not sustain its constant load, with the cause and a rate that it may sustain. Its response
 /// times then reflect the overload rather than the protocol. A disturbed row gets no such verdict.
-fn overload_note(row: &Row, name: &str) -> Option<String> {
+fn overload_note(row: &ScenarioResult, name: &str) -> Option<String> {
     /// With more than this share of a core, CPU time may be what limits the replicas.
     const BUSY_CORES: f64 = 0.5;
-    let offered_per_s = row.plan.measured_rate_per_s().filter(|_| row.plan.measured_ramp().is_none())?;
+    let offered_per_s =
+        row.scenario.measured_rate_per_s().filter(|_| row.scenario.measured_ramp().is_none())?;
     let success =
-        row.metric(metric::SUCCESS_RATIO).filter(|success| success.value < row.plan.target.success)?;
+        row.metric(metric::SUCCESS_RATIO).filter(|success| success.value < row.scenario.target.success)?;
     let outcome = format!(
         "{} of the requests succeeded, and its times include failed requests",
         quantity::share(success.value)
@@ -120,7 +120,7 @@ fn overload_note(row: &Row, name: &str) -> Option<String> {
     }
     let cause = || {
         // The average of several rates says nothing about the limit.
-        row.plan.constant_rate_per_s()?;
+        row.scenario.constant_rate_per_s()?;
         let per_s = row.metric(metric::THROUGHPUT_PER_S)?.value;
         let cores = row.metric(metric::CPU_NS_PER_COMMIT)?.value * per_s / 1e9;
         let limit = match row.family.as_str() {
@@ -167,7 +167,7 @@ pub(super) fn format_value(number: Option<Number>) -> String {
 }
 
 /// Returns a metric of one of a row's faults, or `None` if the fault was not measured.
-pub(super) fn fault_number(row: &Row, fault: &FaultResult, key: &Key) -> Option<Number> {
+pub(super) fn fault_number(row: &ScenarioResult, fault: &FaultResult, key: &Key) -> Option<Number> {
     let in_row = row.number(&key.at(Part::Episode(fault.fault.clone())));
     in_row.or_else(|| fault.number(key)).filter(|_| fault.not_measured.is_none())
 }

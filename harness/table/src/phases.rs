@@ -1,8 +1,7 @@
 //! The table of a stress scenario's phases, with the breaking point and the recovery time.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Interval, PhaseResult};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Interval, PhaseResult, ScenarioResult};
 use consensus_bench_data::scenario::PhaseKind;
 use consensus_bench_run::measure::generator_kept_up;
 
@@ -13,9 +12,9 @@ use super::{Table, shown_rows};
 const HEADS: [&str; 8] = ["protocol", "phase", "seconds", "offered/s", "commits/s", "p50", "p99", "success"];
 
 /// Renders one line per phase. Rows are skipped unless they have a steady phase and a stress or recovery phase.
-pub fn phases_table(rows: &[&Row]) -> String {
-    let has = |row: &Row, kind| row.phases.iter().any(|phase| phase.phase == kind);
-    let rows: Vec<&Row> = shown_rows(rows)
+pub fn phases_table(rows: &[&ScenarioResult]) -> String {
+    let has = |row: &ScenarioResult, kind| row.phases.iter().any(|phase| phase.phase == kind);
+    let rows: Vec<&ScenarioResult> = shown_rows(rows)
         .filter(|row| has(row, PhaseKind::Stress) || has(row, PhaseKind::Recovery))
         .filter(|row| has(row, PhaseKind::Steady))
         .collect();
@@ -30,7 +29,7 @@ pub fn phases_table(rows: &[&Row]) -> String {
     format!("Phases\n{}\n{}", table.terminal(), findings.join("\n"))
 }
 
-fn cells(row: &Row, phase: &PhaseResult) -> Vec<String> {
+fn cells(row: &ScenarioResult, phase: &PhaseResult) -> Vec<String> {
     let metric = |key: &Key| phase.metrics.iter().find(|metric| metric.key == key);
     let count = |key: &Key| metric(key).map_or_else(|| NOTHING.into(), |one| quantity::count(one.value));
     let success = metric(metric::SUCCESS_RATIO).map(|success| success.value);
@@ -56,8 +55,8 @@ fn cells(row: &Row, phase: &PhaseResult) -> Vec<String> {
     ]
 }
 
-fn describe_stress_result(row: &Row) -> String {
-    let target = &row.plan.target;
+fn describe_stress_result(row: &ScenarioResult) -> String {
+    let target = &row.scenario.target;
     let broke = match row.metric(metric::BREAKING_POINT_PER_S) {
         Some(point) => format!(
             "breaks at {}/s (sustained {}/s)",

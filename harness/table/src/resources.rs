@@ -1,8 +1,7 @@
 //! The tables of resource usage, per second and per commit, with the bottlenecks.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Bottleneck, MemoryLevel};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Bottleneck, MemoryLevel, ScenarioResult};
 use consensus_bench_data::summary::MEMORY_COMMANDS;
 
 use super::numbers::{format_with_bounds, render_wide_table};
@@ -28,7 +27,7 @@ const PER_COMMIT_HEADS: [&str; 7] =
 
 /// Renders the resource usage of one scenario's rows as two tables, with the bottlenecks below. Returns an empty string
 /// if there are no rows.
-pub fn resources_table(rows: &[&Row]) -> String {
+pub fn resources_table(rows: &[&ScenarioResult]) -> String {
     if rows.is_empty() {
         return String::new();
     }
@@ -55,7 +54,11 @@ pub fn resources_table(rows: &[&Row]) -> String {
     text
 }
 
-fn render_table(heads: &[&str], rows: &[&Row], cells: fn(&Row) -> Vec<String>) -> String {
+fn render_table(
+    heads: &[&str],
+    rows: &[&ScenarioResult],
+    cells: fn(&ScenarioResult) -> Vec<String>,
+) -> String {
     let mut table = Vec::new();
     for result in rows {
         let mut row = vec![result.row_name()];
@@ -69,7 +72,7 @@ fn render_table(heads: &[&str], rows: &[&Row], cells: fn(&Row) -> Vec<String>) -
     render_wide_table(heads, &table)
 }
 
-fn per_second_cells(row: &Row) -> Vec<String> {
+fn per_second_cells(row: &ScenarioResult) -> Vec<String> {
     vec![
         format_without_unit(row, metric::CPU_PROCESS_CORES),
         format_without_unit(row, metric::CLUSTER_THREAD_CORES),
@@ -83,7 +86,7 @@ fn per_second_cells(row: &Row) -> Vec<String> {
     ]
 }
 
-fn per_commit_cells(row: &Row) -> Vec<String> {
+fn per_commit_cells(row: &ScenarioResult) -> Vec<String> {
     vec![
         format_with_bounds(row.number(metric::CPU_NS_PER_COMMIT)),
         format_without_unit(row, metric::ALLOCATIONS_PER_COMMIT),
@@ -95,14 +98,14 @@ fn per_commit_cells(row: &Row) -> Vec<String> {
 }
 
 /// Formats a number without its unit, which is in the heading.
-fn format_without_unit(row: &Row, key: &Key) -> String {
+fn format_without_unit(row: &ScenarioResult, key: &Key) -> String {
     let mut number = row.number(key);
     number.iter_mut().for_each(|number| number.metric.unit.clear());
     format_with_bounds(number)
 }
 
 /// Returns the notes for a row, starting with its bottlenecks.
-fn notes(row: &Row) -> Vec<String> {
+fn notes(row: &ScenarioResult) -> Vec<String> {
     let name = row.row_name();
     let (None, Some(resources)) = (omission_reason(row), &row.resources) else { return Vec::new() };
     let mut notes = Vec::new();
@@ -132,7 +135,7 @@ mod tests {
     /// The name, value and confidence interval of a metric.
     type Number = (&'static str, f64, Option<(f64, f64)>);
 
-    fn with_metrics(mut row: Row, metrics: &[Number]) -> Row {
+    fn with_metrics(mut row: ScenarioResult, metrics: &[Number]) -> ScenarioResult {
         row.metrics.extend(
             metrics
                 .iter()

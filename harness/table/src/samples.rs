@@ -1,19 +1,19 @@
 //! Rows for tests.
 
 use consensus_bench_data::files;
-use consensus_bench_data::plan::Plans;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Scenarios;
 
 /// Returns the rows of the sample run.
-pub(crate) fn rows() -> Vec<Row> {
-    files::sample_run().rows
+pub(crate) fn rows() -> Vec<ScenarioResult> {
+    files::sample_run().results
 }
 
 /// Returns the first sample row, as if it had run this `measure` of a scenario file.
-pub(crate) fn planned(measure: &str) -> Row {
+pub(crate) fn planned(measure: &str) -> ScenarioResult {
     let text = format!("[[scenario]]\nname = 'planned'\nstorage = 'wal'\nmeasure = {measure}");
-    let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
+    let scenario = Scenarios::parse("s.toml", &text).unwrap().all.remove(0);
     let mut row = rows().remove(0);
-    row.plan = plan;
+    row.scenario = scenario;
     row
 }

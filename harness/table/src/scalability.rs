@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::results::{Estimate, Scalability, ScalabilityCell, UslFit};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Estimate, Scalability, ScalabilityCell, ScenarioResult, UslFit};
 
 use super::quantity::{self, NOTHING};
 use super::{Table, omission_reason};
@@ -15,7 +14,7 @@ Below each throughput are its 95 % interval and its efficiency: throughput per c
 λ: commits/s of one client; σ: contention; κ: coherency (Universal Scalability Law, intervals of 95 % over the rounds).";
 
 /// Renders the throughput grid and the fits of each protocol. Returns an empty string if no row has them.
-pub fn scalability_table(rows: &[&Row]) -> String {
+pub fn scalability_table(rows: &[&ScenarioResult]) -> String {
     let shown = rows.iter().filter(|result| omission_reason(result).is_none());
     let mut parts: Vec<String> = shown
         .filter_map(|result| Some(render_protocol(&result.row_name(), result.scalability.as_ref()?)))
@@ -118,8 +117,8 @@ mod tests {
     use super::*;
 
     /// Returns a result whose four cluster sizes have a peak, a limit, neither, and too few points to fit.
-    fn sample() -> Row {
-        let mut result = files::sample_run().rows.remove(0);
+    fn sample() -> ScenarioResult {
+        let mut result = files::sample_run().results.remove(0);
         let law = |lambda: f64, sigma: f64, kappa: f64| {
             move |c: f64| lambda * c / (1.0 + sigma * (c - 1.0) + kappa * c * (c - 1.0))
         };

@@ -1,9 +1,8 @@
 //! The sheets of the built-in series, and their tables in the terminal.
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::plan::{Topic, groups_in};
-use consensus_bench_data::results::FaultResult;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{FaultResult, ScenarioResult};
+use consensus_bench_data::results::{Topic, groups_in};
 
 use super::Table;
 use super::disks::DISKS;
@@ -78,7 +77,7 @@ pub fn sheet_for_topic(topic: Topic) -> Option<&'static Sheet> {
 }
 
 /// Renders a sheet as a table, or returns `None` if it has no lines.
-pub fn render_sheet(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
+pub fn render_sheet(sheet: &Sheet, rows: &[&ScenarioResult]) -> Option<String> {
     let (heads, lines) = filled(sheet, rows);
     let mut table = Table::new(&heads);
     for line in lines {
@@ -88,28 +87,28 @@ pub fn render_sheet(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
 }
 
 /// States what a sheet's shares of requests refer to, if it has any.
-fn sheet_note(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
+fn sheet_note(sheet: &Sheet, rows: &[&ScenarioResult]) -> Option<String> {
     shares_note(rows, &fault_names(rows)).filter(|_| sheet.heads == DISKS.heads)
 }
 
 /// Renders a sheet with its legend, the faults that were not measured, and the results of the safety check.
-pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
+pub(super) fn series_table(sheet: &Sheet, rows: &[&ScenarioResult]) -> String {
     let mut parts =
         Vec::from_iter(render_sheet(sheet, rows).map(|table| format!("{table}\n{}", sheet.legend)));
     parts.extend(sheet_note(sheet, rows));
     parts.extend(rows.iter().flat_map(|row| faults_not_measured(row)));
-    let measured = |row: &&&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
+    let measured = |row: &&&ScenarioResult| row.faults.iter().any(|fault| fault.not_measured.is_none());
     parts.extend(rows.iter().filter(measured).map(|row| safety_summary(row)));
     parts.join("\n")
 }
 
 /// Renders the sheets that accompany the table of faults if some events affect disks or members.
-pub(crate) fn extra_sheet_tables(rows: &[&Row]) -> String {
+pub(crate) fn extra_sheet_tables(rows: &[&ScenarioResult]) -> String {
     let shown = |sheet: &Sheet| Some(format!("{}\n{}", render_sheet(sheet, rows)?, sheet.legend));
     sheets_for_topic(Topic::Events).into_iter().filter_map(shown).collect::<Vec<_>>().join("\n\n")
 }
 
-fn membership_cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {
+fn membership_cells(row: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>> {
     let metric = |key: &Key| fault.metric(key);
     let number = |key: &Key| fault_number(row, fault, key);
     let shown = |key: &Key| number(key).map(|number| number.value_text());
@@ -137,7 +136,7 @@ fn membership_cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {
         .collect()
 }
 
-fn group_lines(row: &Row) -> Vec<Line> {
+fn group_lines(row: &ScenarioResult) -> Vec<Line> {
     let line = |count: u64| {
         let metric = |key: &Key| row.metric(&key.at(Part::Groups(count)));
         let cells: Vec<_> = metric::GROUPS
@@ -151,7 +150,7 @@ fn group_lines(row: &Row) -> Vec<Line> {
 }
 
 /// Returns what this number of groups would need, if it was too large to run.
-pub(crate) fn too_many_groups(row: &Row, count: u64) -> Option<String> {
+pub(crate) fn too_many_groups(row: &ScenarioResult, count: u64) -> Option<String> {
     let metric = |key: &Key| row.metric(&key.at(Part::Groups(count)));
     let of_all = |key: &Key| metric(key).map(|each| each.value * count as f64);
     let cores = of_all(metric::IDLE_CPU_NS_PER_GROUP_AND_S).map(|ns| format!("needs {:.1} cores", ns / 1e9));

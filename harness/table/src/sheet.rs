@@ -1,9 +1,9 @@
 //! Sheets: the tables of the built-in series as plain text, shared by the terminal, the report and the comparison.
 
 use consensus_bench_data::metric::Key;
-use consensus_bench_data::plan::{TIMELINE, Topic};
-use consensus_bench_data::results::FaultResult;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::Topic;
+use consensus_bench_data::results::{FaultResult, ScenarioResult};
+use consensus_bench_data::scenario::TIMELINE;
 
 use super::quantity::NOTHING;
 
@@ -18,7 +18,7 @@ pub struct Sheet {
     pub legend: &'static str,
     /// The headings of the line's name, of the protocol, and of each cell.
     pub(super) heads: &'static [&'static str],
-    pub(super) lines: fn(&Row) -> Vec<Line>,
+    pub(super) lines: fn(&ScenarioResult) -> Vec<Line>,
 }
 
 /// One line of a sheet, filled in.
@@ -33,9 +33,10 @@ pub struct FilledLine {
 
 /// Returns a sheet's column headings, and the lines of all rows grouped by name. Columns without any value are left
 /// out.
-pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<FilledLine>) {
-    let lines_of_row =
-        |(index, row): (usize, &&Row)| (sheet.lines)(row).into_iter().map(move |line| (line, index));
+pub fn filled(sheet: &Sheet, rows: &[&ScenarioResult]) -> (Vec<&'static str>, Vec<FilledLine>) {
+    let lines_of_row = |(index, row): (usize, &&ScenarioResult)| {
+        (sheet.lines)(row).into_iter().map(move |line| (line, index))
+    };
     let mut lines: Vec<(Line, usize)> = rows.iter().enumerate().flat_map(lines_of_row).collect();
     let names: Vec<String> = lines.iter().map(|((name, _), _)| name.clone()).collect();
     lines.sort_by_cached_key(|((name, _), _)| names.iter().position(|first| first == name));
@@ -51,12 +52,12 @@ pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<FilledLin
 
 /// Returns a line for each measured episode that has one of these topics or has the given metric.
 pub(super) fn fault_lines(
-    row: &Row,
+    row: &ScenarioResult,
     topics: &[Topic],
     metric: &Key,
-    cells: fn(&Row, &FaultResult) -> Vec<Option<String>>,
+    cells: fn(&ScenarioResult, &FaultResult) -> Vec<Option<String>>,
 ) -> Vec<Line> {
-    let episodes = row.plan.episodes();
+    let episodes = row.scenario.episodes();
     let belongs = |fault: &FaultResult| {
         let episode = episodes.iter().find(|episode| episode.name == fault.fault && episode.name != TIMELINE);
         episode.is_some_and(|episode| topics.contains(&Topic::of_events(&episode.events)))

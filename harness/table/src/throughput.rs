@@ -2,9 +2,8 @@
 
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ThroughputSummary};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ScenarioResult, ThroughputSummary};
+use consensus_bench_data::scenario::Work;
 use consensus_bench_data::summary::cpu_at;
 
 use super::quantity::{self, NOTHING};
@@ -16,10 +15,10 @@ const CURVE_HEADS: [&str; 8] =
     ["protocol", "offered", "achieved", "success", "p50", "p99", "CPU/commit", "target"];
 
 /// Returns the limit that ended the search for the highest rate, or `None` if the system under test was the limit.
-pub fn limit_of_search(row: &Row) -> Option<&'static str> {
+pub fn limit_of_search(row: &ScenarioResult) -> Option<&'static str> {
     let knee = row.throughput.as_ref()?.knee;
     // An external cluster may have a rate limit below the scenario's highest rate.
-    let is_limited = match &row.plan.work {
+    let is_limited = match &row.scenario.work {
         Work::Throughput(search) => knee.sustainable_per_s < Some(search.highest_per_s),
         _ => false,
     };
@@ -32,8 +31,8 @@ pub fn limit_of_search(row: &Row) -> Option<&'static str> {
 }
 
 /// Renders the throughput summaries and the curves of the rows. Returns an empty string if no row has a summary.
-pub fn throughput_table(rows: &[&Row]) -> String {
-    let rows: Vec<(&Row, &ThroughputSummary)> =
+pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
+    let rows: Vec<(&ScenarioResult, &ThroughputSummary)> =
         shown_rows(rows).filter_map(|result| Some((result, result.throughput.as_ref()?))).collect();
     let Some((_, first)) = rows.first() else { return String::new() };
     let mut summary = Table::new(&SUMMARY_HEADS);
@@ -55,7 +54,7 @@ pub fn throughput_table(rows: &[&Row]) -> String {
 
 /// Returns the p99 target of the first search, followed by those that differ, as in `100 ms (swim: 1000 ms)`. Returns
 /// `None` if no row has a search.
-pub fn latency_targets<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String> {
+pub fn latency_targets<'a>(rows: impl Iterator<Item = &'a ScenarioResult>) -> Option<String> {
     let mut targets = rows.filter_map(|row| Some((row, row.throughput.as_ref()?.knee.target_p99_ms)));
     let (_, first_ms) = targets.next()?;
     let others = targets.filter(|&(_, ms)| ms != first_ms);
@@ -67,7 +66,7 @@ pub fn latency_targets<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String
     })
 }
 
-fn summary_row(row: &Row, found: &ThroughputSummary) -> Vec<String> {
+fn summary_row(row: &ScenarioResult, found: &ThroughputSummary) -> Vec<String> {
     let knee = &found.knee;
     let rate = |key: &Key, value: Option<f64>| {
         let metric = row.metric(key).cloned().or(value.map(|value| Metric::measured(key, value, None, 1)));
@@ -110,7 +109,7 @@ fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String>
 
 /// Formats the highest rate of a search with the length of its endurance run, as in `52.0k/s for 10.0 s`. Earlier
 /// versions had no such run, so their rates are called estimates.
-pub fn sustained_text(row: &Row) -> Option<String> {
+pub fn sustained_text(row: &ScenarioResult) -> Option<String> {
     let rate = row.number(metric::SUSTAINABLE_PER_S)?.value_text();
     Some(match row.number(metric::SUSTAINED_FOR_NS) {
         Some(held) => format!("{rate} for {}", held.value_text()),

@@ -1,7 +1,7 @@
 //! Describes how a timeline actually ran, from its row's record.
 
-use consensus_bench_data::plan::{TIMELINE, nanos};
-use consensus_bench_data::row::{CycleRecord, Demand, Row, Strike};
+use consensus_bench_data::results::{CycleRecord, Demand, ScenarioResult, Strike};
+use consensus_bench_data::scenario::{TIMELINE, nanos};
 
 /// The maximum number of events in a list.
 const MAX_LISTED: usize = 12;
@@ -10,7 +10,7 @@ const MAX_ON_TIME_DELAY_NS: u64 = 20_000_000;
 
 /// Returns a line for each event of the cycle with the median outage. The list is empty if the row has no recorded
 /// timeline.
-pub(crate) fn describe_timeline(row: &Row) -> Vec<String> {
+pub(crate) fn describe_timeline(row: &ScenarioResult) -> Vec<String> {
     let cycles = row.faults.iter().filter(|fault| fault.fault == TIMELINE).flat_map(|fault| &fault.cycles);
     let mut cycles = cycles.zip(row.record.cycles_of(TIMELINE)).enumerate();
     let Some((index, (cycle, record))) = cycles.find(|(_, (cycle, _))| cycle.timeline.is_some()) else {
@@ -29,7 +29,7 @@ pub(crate) fn describe_timeline(row: &Row) -> Vec<String> {
 
 /// Returns a line for each event that did not run as planned in some cycle. The line describes the event's worst cycle,
 /// and is left out if the description of the timeline has it.
-pub fn timeline_departures(row: &Row) -> Vec<String> {
+pub fn timeline_departures(row: &ScenarioResult) -> Vec<String> {
     let cycles = row.record.cycles_of(TIMELINE);
     let mut strikes: Vec<_> = cycles
         .iter()
@@ -78,7 +78,7 @@ fn describe_missed_events(record: &CycleRecord) -> impl Iterator<Item = String> 
     })
 }
 
-/// Describes how a strike differed from the plan, if it did.
+/// Describes how a strike differed from the scenario, if it did.
 fn describe_deviation(strike: &Strike) -> Option<String> {
     let due_s = strike.event.at_s.unwrap_or(0.0);
     let late = (strike.began_ns >= nanos(due_s) + MAX_ON_TIME_DELAY_NS).then(|| format!("due at {due_s} s"));

@@ -1,14 +1,13 @@
 //! The table of fault tolerance in virtual time, with a row per fault and protocol over all seeds.
 
 use consensus_bench_data::metric::{self, UNAVAILABILITY_NS as OUTAGE, Variant};
-use consensus_bench_data::results::FaultResult;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{FaultResult, ScenarioResult};
 
 use super::faults::{FaultColumn, render, share_heads, tolerance_note, with_count};
 use super::quantity::NOTHING;
 
 /// Renders the faults of all rows. Returns an empty string if there are none.
-pub fn virtual_faults_table(rows: &[&Row]) -> String {
+pub fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
     let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
     let [served, punctual] = share_heads(rows, "\n");
     let columns: [FaultColumn; _] = [
@@ -26,7 +25,7 @@ pub fn virtual_faults_table(rows: &[&Row]) -> String {
     render(
         rows,
         &columns,
-        [Some(legend(seeds, first.plan.timeout_ms)), cluster_size_note(first)],
+        [Some(legend(seeds, first.scenario.timeout_ms)), cluster_size_note(first)],
         &[tolerance_note],
     )
 }
@@ -42,22 +41,23 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
 }
 
 /// Returns a note on the faults whose cluster size differs from the scenario's.
-fn cluster_size_note(row: &Row) -> Option<String> {
-    let episodes = row.plan.episodes().into_iter().filter(|episode| episode.members != row.plan.replicas);
+fn cluster_size_note(row: &ScenarioResult) -> Option<String> {
+    let episodes =
+        row.scenario.episodes().into_iter().filter(|episode| episode.members != row.scenario.replicas);
     let others: Vec<_> = episodes.map(|episode| format!("{} of {}", episode.name, episode.members)).collect();
     (!others.is_empty()).then(|| format!("Faults with a different cluster size: {}", others.join(", ")))
 }
 
 /// Formats the sum of failed requests, which is a whole number.
-fn failed_requests(_: &Row, fault: &FaultResult) -> String {
+fn failed_requests(_: &ScenarioResult, fault: &FaultResult) -> String {
     let sum = fault.metric(metric::FAILED_REQUESTS).filter(|_| fault.not_measured.is_none());
     sum.map_or(NOTHING.into(), |sum| sum.value.to_string())
 }
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
     use consensus_bench_data::results::{FaultCycle, Metric};
+    use consensus_bench_data::scenario::Scenarios;
 
     use consensus_bench_run::measure::virtual_fault_metrics;
 
@@ -106,7 +106,8 @@ mod tests {
             fault("crash_majority", false, &[700, 701, 790]),
             fault("partial_connectivity_leader", true, &[900, 1_700, 9_000]),
         ];
-        results[0].plan = Plans::of_profile("quick").unwrap().take("virtual_fault_tolerance").unwrap();
+        results[0].scenario =
+            Scenarios::of_profile("quick").unwrap().take("virtual_fault_tolerance").unwrap();
         results[1].faults = vec![FaultResult {
             not_measured: Some("seed 1: Pause is unsupported".into()),
             ..fault("crash_leader", true, &[])

@@ -2,8 +2,7 @@
 //! and load.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{ExactCell, RateLimit};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ExactCell, RateLimit, ScenarioResult};
 
 use super::Table;
 use super::quantity::{self, NOTHING};
@@ -25,7 +24,7 @@ const HEADS: [&str; 11] = [
 const DEPLOYMENT_COLUMNS: usize = 2;
 
 /// Renders the loads of all rows. Returns an empty string if there are none.
-pub fn virtual_load_table(rows: &[&Row]) -> String {
+pub fn virtual_load_table(rows: &[&ScenarioResult]) -> String {
     let found = rows.iter().filter_map(|result| Some((*result, result.exact.as_ref()?)));
     let cells: Vec<Vec<String>> = found
         .flat_map(|(result, found)| found.cells.iter().map(|cell| row(&result.protocol, cell)))
@@ -33,7 +32,7 @@ pub fn virtual_load_table(rows: &[&Row]) -> String {
     if cells.is_empty() {
         return String::new();
     }
-    let is_deployed = rows.iter().any(|row| row.plan.deployment.is_some());
+    let is_deployed = rows.iter().any(|row| row.scenario.deployment.is_some());
     let columns = HEADS.len() - if is_deployed { 0 } else { DEPLOYMENT_COLUMNS };
     let mut table = Table::new(&HEADS[..columns]);
     table.add_rows(cells.into_iter().map(|row| row[..columns].to_vec()));

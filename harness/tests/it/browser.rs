@@ -4,17 +4,19 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use consensus_bench::compare::compare;
-use consensus_bench::files::read_results;
-use consensus_bench::profile::{Frame, PROFILE_FOLDER, ProfileFiles, Profiled, Samples, Stack, attribute};
-use consensus_bench::report::material::Material;
-use consensus_bench::report::page::{compare_page, page};
-use consensus_bench::store::{Recorded, Store};
+use consensus_bench_compare::compare_rows;
+use consensus_bench_data::files::read_results;
 use consensus_bench_data::metric::CPU_NS_PER_COMMIT;
 use consensus_bench_judge::Findings;
 use consensus_bench_judge::policy::Policy;
 use consensus_bench_judge::report::{Finding, FindingVerdict, Report, Scope, Shift, VerdictEffect};
-use consensus_bench_report::report::page::answer_page;
+use consensus_bench_profile::{
+    Frame, PROFILE_FOLDER, ProfileFiles, ProfiledWorkload, Samples, Stack, attribute,
+};
+use consensus_bench_report::report::material::Material;
+use consensus_bench_report::report::page::compare_page;
+use consensus_bench_report::report::page::{answer_page, page};
+use consensus_bench_store::{NamedRuns, Store};
 
 /// The names of Chromium's executable on different systems.
 const CHROMIUM: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
@@ -63,7 +65,11 @@ fn profiled_run(home: &Path, hashing: u64) -> Material {
     };
     let stacks = vec![stack("raft::raft::step", 400), stack("blake3::hash", hashing)];
     let samples = Samples { stacks, cpu_s: Some(1.0), wall_s: 1.0, ..Samples::default() };
-    let profiled = Profiled { scenario: "stress".into(), protocol: "raft-rs".into(), ..Profiled::default() };
+    let profiled = ProfiledWorkload {
+        scenario: "stress".into(),
+        protocol: "raft-rs".into(),
+        ..ProfiledWorkload::default()
+    };
     let folder = home.join("20261121T120000.000Z-profile").join(PROFILE_FOLDER);
     ProfileFiles::write(&folder, &samples, &attribute(&samples, profiled, None)).unwrap();
     let store = Store { home: home.into(), committed: None, fingerprint: String::new() };
@@ -77,9 +83,9 @@ fn page_passes_browser_check_and_broken_page_fails() {
     let other = tempfile::tempdir().unwrap();
     let a = profiled_run(home.path(), 100);
     let b = profiled_run(other.path(), 300);
-    let recorded = |side: &Material| Recorded { name: side.name.clone(), runs: side.runs.clone() };
+    let recorded = |side: &Material| NamedRuns { name: side.name.clone(), runs: side.runs.clone() };
     let good = page(&a);
-    let compared = compare_page(&a, &b, &compare(&recorded(&a), &recorded(&b)));
+    let compared = compare_page(&a, &b, &compare_rows(&recorded(&a), &recorded(&b)));
     let check = |page: &str| check(page, [&chromium, &folder]);
 
     for page in [&good, &compared] {

@@ -8,19 +8,20 @@ mod inner_state;
 mod planted;
 mod search;
 
-use consensus_bench::explore::{ExploreError, Plan, Promise, Schedule, Sweep, run, shrink, sweep};
+use consensus_bench_explore::{ExploreError, Promise, Schedule, ScheduleParameters, minimize};
 use protocol_core::{LaunchError, Settings};
 
+use crate::schedules::{run, sweep};
 use crate::toys::{Conduct, Toy};
 
-fn options(replicas: usize) -> Sweep {
-    Sweep { plan: Plan { replicas, ..Plan::default() }, seeds: 20, shrink_budget: 100 }
+fn cluster(replicas: usize) -> ScheduleParameters {
+    ScheduleParameters { replicas, ..ScheduleParameters::default() }
 }
 
 #[test]
 fn unsimulated_protocol_and_wrong_size_give_typed_errors() {
     let toy = Toy::new(Conduct::Good);
-    let refused = |replicas| sweep(&toy, &Settings::default(), &options(replicas), || {}).unwrap_err();
+    let refused = |replicas| sweep(&toy, cluster(replicas), 20, 100).unwrap_err();
     assert!(matches!(refused(3), ExploreError::Launch(LaunchError::NotSimulated { .. })));
     assert!(matches!(refused(4), ExploreError::Launch(LaunchError::ClusterSize { .. })));
 }
@@ -28,7 +29,7 @@ fn unsimulated_protocol_and_wrong_size_give_typed_errors() {
 #[test]
 fn panic_is_a_violation_and_shrinks_to_empty_schedule() {
     let toy = Toy::new(Conduct::Panics);
-    let report = sweep(&toy, &Settings::default(), &options(3), || {}).unwrap();
+    let report = sweep(&toy, cluster(3), 20, 100).unwrap();
     let seeds: Vec<u64> = report.findings.iter().map(|finding| finding.seed).collect();
     assert_eq!(seeds, (0..20).collect::<Vec<_>>());
     let first = &report.findings[0];
@@ -43,10 +44,10 @@ fn panic_is_a_violation_and_shrinks_to_empty_schedule() {
 fn the_same_schedule_gives_the_same_outcome_and_a_shrunk_one_still_fails() {
     let toy = Toy::new(Conduct::Panics);
     let settings = Settings::default();
-    let schedule = Schedule::draw(&Plan::default());
-    let outcome = run(&toy, &settings, &schedule).unwrap();
-    assert_eq!(outcome, run(&toy, &settings, &schedule).unwrap());
-    let fails = |it: &Schedule| run(&toy, &settings, it).unwrap().breaks(Promise::Health);
-    let shrunk = shrink(&schedule, 50, fails).schedule;
+    let schedule = Schedule::draw(&ScheduleParameters::default());
+    let outcome = run(&toy, &settings, &schedule);
+    assert_eq!(outcome, run(&toy, &settings, &schedule));
+    let fails = |it: &Schedule| run(&toy, &settings, it).breaks(Promise::Health);
+    let (shrunk, _) = minimize(schedule.clone(), 50, fails);
     assert!(fails(&shrunk) && shrunk.size() <= schedule.size());
 }

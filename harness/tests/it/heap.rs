@@ -2,7 +2,8 @@
 
 use std::sync::mpsc::{channel, sync_channel};
 
-use consensus_bench::resources::{CountingAllocator, HeapCounts};
+use consensus_bench::resources::CountingAllocator;
+use consensus_bench_run::resources::HeapCounts;
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;

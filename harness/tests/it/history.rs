@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use consensus_bench::files;
-use consensus_bench::history::{EntryId, Filter, History, Retention};
-use consensus_bench::results::{RunResults, ScenarioResult};
+use consensus_bench_data::files;
+use consensus_bench_data::files::SAMPLE;
+use consensus_bench_data::results::{RunResults, ScenarioResult};
+use consensus_bench_history::{EntryId, Filter, History, Retention};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rusqlite::Connection;
@@ -25,7 +26,7 @@ const KILLS: u32 = 16;
 const EARLY_KILLS: u32 = 6;
 
 fn run() -> RunResults {
-    files::parse_results(Path::new("results-v1.json"), files::SAMPLE).unwrap()
+    files::parse_results(Path::new("results-v1.json"), SAMPLE).unwrap()
 }
 
 /// Returns a result that carries `number` twice: in a field that has a column in the database, and in one that has
@@ -33,7 +34,8 @@ fn run() -> RunResults {
 fn numbered(number: u64) -> ScenarioResult {
     let mut result = run().results.remove(0);
     result.safety.submitted = number;
-    result.metrics.iter_mut().find(|metric| metric.name == "throughput_per_s").unwrap().value = number as f64;
+    result.metrics.iter_mut().find(|metric| metric.key.name() == "throughput_per_s").unwrap().value =
+        number as f64;
     result
 }
 
@@ -130,12 +132,12 @@ fn a_process_killed_at_any_moment_leaves_every_recorded_entry_whole() {
         check_integrity(&path);
         for (id, number) in &recorded {
             let entry = history.get(*id).unwrap();
-            assert_eq!(entry.result, numbered(*number), "entry {id}");
+            assert_eq!(entry.row, numbered(*number), "entry {id}");
         }
         // Entries that the writer had no time to report must be complete too.
         for entry in history.entries(&Filter::default()).unwrap() {
-            let number = entry.result.safety.submitted;
-            assert_eq!(entry.result, numbered(number), "entry {}", entry.summary.id);
+            let number = entry.row.safety.submitted;
+            assert_eq!(entry.row, numbered(number), "entry {}", entry.summary.id);
             assert_eq!(entry.summary.throughput_per_s, Some(number as f64));
         }
         let number = u64::from(kill) + 1_000_000;
@@ -154,7 +156,7 @@ fn version_1_history_is_migrated_and_stays_writable() {
 
     let mut history = History::open(&path).unwrap();
     let entries = history.entries(&Filter::default()).unwrap();
-    let results: Vec<ScenarioResult> = entries.iter().map(|entry| entry.result.clone()).collect();
+    let results: Vec<ScenarioResult> = entries.iter().map(|entry| entry.row.clone()).collect();
     assert_eq!(results, run().results);
     let kept: Vec<_> =
         entries.iter().map(|entry| (entry.summary.pinned, entry.summary.expires_unix_ms)).collect();
@@ -163,6 +165,6 @@ fn version_1_history_is_migrated_and_stays_writable() {
     check_integrity(&path);
 
     let id = history.record(&run(), &numbered(1), &Retention::default()).unwrap();
-    assert_eq!(history.get(id).unwrap().result, numbered(1));
+    assert_eq!(history.get(id).unwrap().row, numbered(1));
     assert_eq!(history.list(&Filter::default()).unwrap().len(), 3);
 }

@@ -4,15 +4,16 @@
 use std::fs;
 use std::path::Path;
 
-use consensus_bench::topology;
-use consensus_bench_data::plan::Plans;
+use consensus_bench_data::scenario::Scenarios;
+use consensus_bench_data::topology;
+use consensus_bench_data::topology::Topology;
 
 fn repeated(count: usize, item: impl Fn(usize) -> String) -> String {
     (0..count).map(item).collect()
 }
 
 fn error_of(text: &str) -> String {
-    Plans::parse("s.toml", text).unwrap_err().to_string()
+    Scenarios::parse("s.toml", text).unwrap_err().to_string()
 }
 
 #[test]
@@ -38,14 +39,14 @@ fn a_topology_is_read_once_for_all_scenarios_and_regions() {
     };
     let path = folder.path().join("s.toml");
     fs::write(&path, repeated(2_000, scenario)).unwrap();
-    assert_eq!(Plans::read(&path).unwrap().all.len(), 2_000);
+    assert_eq!(Scenarios::read(&path).unwrap().all.len(), 2_000);
 }
 
 #[test]
 fn regions_are_not_compared_in_pairs() {
     let one = topology::built_in("lan").unwrap();
     let regions = (0..500_000).map(|number| format!("r{number:06}")).collect();
-    let error = topology::Topology { regions, ..one }.check("t.toml").unwrap_err().to_string();
+    let error = Topology { regions, ..one }.check("t.toml").unwrap_err().to_string();
     assert!(error.contains("give 500000, one for each of `regions`"), "{error}");
 }
 
@@ -59,6 +60,6 @@ fn a_long_name_of_a_table_is_not_copied_for_each_key() {
 #[cfg(unix)]
 #[test]
 fn an_endless_file_is_refused_at_the_limit() {
-    let error = Plans::read(Path::new("/dev/zero")).unwrap_err().to_string();
+    let error = Scenarios::read(Path::new("/dev/zero")).unwrap_err().to_string();
     assert!(error.contains("it is larger than the limit of 32 MiB"), "{error}");
 }

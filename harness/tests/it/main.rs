@@ -1,7 +1,6 @@
 //! Integration tests of the harness, from the viewpoint of a library author and of programs that read its files.
 #![allow(clippy::unwrap_used)]
 
-mod api;
 mod blocks;
 mod browser;
 mod explore;
@@ -12,6 +11,7 @@ mod parsers;
 #[path = "../../../protocols/protocol-conformance/tests/toy/mod.rs"]
 mod primary_backup;
 mod run;
+mod schedules;
 mod schema;
 mod sizes;
 mod suite;

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use consensus_bench::progress::Progress;
-use consensus_bench::results::{Outcome, ScenarioResult};
-use consensus_bench::run::Pair;
-use consensus_bench::scenario::{self, Scenario};
+use consensus_bench::scenario;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::job::Job;
 
 use crate::toys::{Conduct, Toy};
 
@@ -38,9 +39,16 @@ fn run_in(folder: &Path, name: &str, conduct: Conduct) -> ScenarioResult {
 
 fn run_scenario(folder: &Path, scenario: Scenario, conduct: Conduct) -> ScenarioResult {
     let protocol = Arc::new(Toy::new(conduct));
-    let pair =
-        Pair { name: "toy".into(), protocol, scenario, settings: BTreeMap::new(), limits: conduct.limits() };
-    pair.run(folder, &Progress::default())
+    let job = Job {
+        name: "toy".into(),
+        protocol,
+        scenario,
+        settings: BTreeMap::new(),
+        limits: conduct.limits(),
+        variant: Vec::new(),
+        may_spin: false,
+    };
+    job.run_sleeping(folder, &Progress::default())
 }
 
 fn reason(result: &ScenarioResult) -> &str {

@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
-use consensus_bench::files;
-use consensus_bench::gate::report::{GateReport, GateVerdict};
-use consensus_bench::profile::Attribution;
+use consensus_bench_data::files;
+use consensus_bench_data::files::SAMPLE;
 use consensus_bench_data::stored::ResultsFile;
+use consensus_bench_gate::gate::report::GateVerdict;
+use consensus_bench_judge::json::GateReport;
+use consensus_bench_profile::Attribution;
 use serde_json::{Value, json};
 
 /// A gate report of schema version 1. It is never regenerated, because later versions must still read it.
@@ -68,7 +70,7 @@ fn gate_schema_accepts_valid_and_rejects_invalid_reports() {
     let stored: Value = serde_json::from_str(STORED_GATE).unwrap();
     assert_eq!(errors(&gate_schema(), &stored), Vec::<String>::new());
     let report = GateReport::parse(Path::new("gate-v1.json"), STORED_GATE.as_bytes()).unwrap();
-    assert_eq!(report.verdict, GateVerdict::of(&report.tiers));
+    assert_eq!(report.verdict, GateVerdict::Unsafe);
     let written = serde_json::to_value(&report).unwrap();
     assert_eq!(errors(&gate_schema(), &written), Vec::<String>::new());
     assert_eq!(lacking(&stored, &written, ""), Vec::<String>::new());
@@ -110,10 +112,10 @@ fn profile_schema_accepts_valid_and_rejects_invalid_profiles() {
 
 #[test]
 fn version_1_run_validates_before_and_after_round_trip() {
-    let stored: Value = serde_json::from_slice(files::SAMPLE).unwrap();
+    let stored: Value = serde_json::from_slice(SAMPLE).unwrap();
     assert_eq!(errors_in(&stored), Vec::<String>::new());
 
-    let results = files::parse_results(Path::new("results-v1.json"), files::SAMPLE).unwrap();
+    let results = files::parse_results(Path::new("results-v1.json"), SAMPLE).unwrap();
     assert_eq!(results.results.len(), 2);
     let written = serde_json::to_value(&results).unwrap();
     assert_eq!(errors_in(&written), Vec::<String>::new());
@@ -144,7 +146,7 @@ fn lacking(old: &Value, new: &Value, at: &str) -> Vec<String> {
 
 #[test]
 fn results_schema_rejects_invalid_runs() {
-    let stored: Value = serde_json::from_slice(files::SAMPLE).unwrap();
+    let stored: Value = serde_json::from_slice(SAMPLE).unwrap();
     for (pointer, wrong) in [
         ("/schema_version", json!("one")),
         ("/complete", json!(null)),

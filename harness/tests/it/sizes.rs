@@ -3,18 +3,19 @@
 
 use std::path::Path;
 
-use consensus_bench::compare::compare;
-use consensus_bench::files;
-use consensus_bench::resources::ThreadHeapCounts;
-use consensus_bench::results::RunResults;
-use consensus_bench::store::{Recorded, Store};
+use consensus_bench_compare::compare_rows;
+use consensus_bench_data::files;
+use consensus_bench_data::files::SAMPLE;
+use consensus_bench_data::results::RunResults;
+use consensus_bench_run::resources::ThreadHeapCounts;
+use consensus_bench_store::{NamedRuns, Store};
 
 const FEW: usize = 10;
 const MANY: usize = 100;
 
 /// Returns a run with this many rows, each under its own name.
 fn run_of(rows: usize) -> RunResults {
-    let mut run = files::parse_results(Path::new("results-v1.json"), files::SAMPLE).unwrap();
+    let mut run = files::parse_results(Path::new("results-v1.json"), SAMPLE).unwrap();
     let row = run.results.remove(0);
     run.results = vec![row; rows];
     run.results.iter_mut().enumerate().for_each(|(index, row)| row.scenario.name = format!("row_{index:03}"));
@@ -47,8 +48,8 @@ fn saving_and_loading_a_baseline_grows_with_its_rows() {
 #[test]
 fn a_comparison_grows_with_its_rows() {
     grows_with_its_rows(|run| {
-        let side = Recorded { name: "a".into(), runs: vec![run.clone()] };
-        let comparison = compare(&side, &side);
+        let side = NamedRuns { name: "a".into(), runs: vec![run.clone()] };
+        let comparison = compare_rows(&side, &side);
         assert_eq!(comparison.rows.len(), run.results.len());
         assert!(comparison.to_string().len() > run.results.len());
     });

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
-use consensus_bench::progress::Progress;
-use consensus_bench::results::Outcome;
-use consensus_bench::run::Limits;
-use consensus_bench::scenario::{self, Scenario};
+use consensus_bench::scenario;
 use consensus_bench::suite::Suite;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::run::Limits;
 
 use crate::primary_backup::{Slip, WithSlip};
 use crate::toys::{Conduct, Toy};
@@ -34,15 +36,15 @@ fn a_pair_that_fails_is_cleaned_up_and_the_next_goes_on() {
         stops.insert(name, toy.stopped.clone());
         suite.register(name, Arc::new(toy), BTreeMap::new()).unwrap();
     }
-    let mut pairs = suite.pairs(&scenarios(), Limits::default()).unwrap();
-    let ids: Vec<String> = pairs.iter().map(|pair| pair.id()).collect();
+    let mut jobs = jobs_of(&suite, &scenarios(), Limits::default()).unwrap();
+    let ids: Vec<String> = jobs.iter().map(|job| job.id()).collect();
     assert_eq!(ids[..4], ["first/blocks", "first/panics", "first/good", "second/blocks"]);
     let folder = tempfile::tempdir().unwrap();
-    for (pair, (_, conduct)) in pairs.iter_mut().zip(conducts) {
-        pair.limits = conduct.limits();
-        let result = pair.run(folder.path(), &Progress::default());
-        assert_eq!(result.outcome == Outcome::Completed, pair.name == "good", "{:?}", result.outcome);
-        assert_eq!(result.protocol, pair.name);
+    for (job, (_, conduct)) in jobs.iter_mut().zip(conducts) {
+        job.limits = conduct.limits();
+        let result = job.run_sleeping(folder.path(), &Progress::default());
+        assert_eq!(result.outcome == Outcome::Completed, job.name == "good", "{:?}", result.outcome);
+        assert_eq!(result.protocol, job.name);
     }
     for (name, stopped) in stops {
         assert_eq!(stopped.load(SeqCst), 1, "{name} is stopped after its scenario");
@@ -67,7 +69,7 @@ fn names_and_settings_are_checked_before_anything_runs() {
     assert!(no_setting.to_string().contains("has no setting `batch`"), "{no_setting}");
     let mut large = scenarios();
     large[0].replicas = 5;
-    let size = suite.pairs(&large, Limits::default()).err().unwrap();
+    let size = jobs_of(&suite, &large, Limits::default()).err().unwrap();
     assert!(size.to_string().contains("toy can't run 5 replicas: it supports 3 to 3"), "{size}");
 }
 
@@ -82,14 +84,14 @@ fn failed_fault_keeps_numbers_of_other_faults() {
         ["slow", "crash", "pause"].map(fault).iter().fold(text.to_string(), |text, fault| text + fault);
     let scenarios = scenario::parse("test", &text).unwrap();
     let suite = Suite::of([Arc::new(WithSlip(Slip::PromisesTooMuch)) as Arc<_>]).unwrap();
-    let pairs = suite.pairs(&scenarios, Limits::default()).unwrap();
-    let result = pairs[0].run(std::path::Path::new("unused"), &Progress::default());
+    let jobs = jobs_of(&suite, &scenarios, Limits::default()).unwrap();
+    let result = jobs[0].run_sleeping(std::path::Path::new("unused"), &Progress::default());
     let Outcome::Failed { reason } = &result.outcome else { panic!("{:?}", result.outcome) };
     assert!(reason.starts_with("crash_follower: ") && !reason.contains("slow"), "{reason}");
     let measured =
         result.faults.iter().map(|fault| (fault.not_measured.is_none(), !fault.metrics.is_empty()));
     assert_eq!(measured.collect::<Vec<_>>(), [(true, true), (false, false), (true, true)]);
-    let table = consensus_bench::table::scenario_table(&[result]);
+    let table = consensus_bench_table::full_tables(&[result]);
     let row = |name: &str| table.lines().find(|line| line.trim_start().starts_with(name)).unwrap();
     assert!(row("slow_follower").contains(" ms ") && !row("crash_follower").contains(" ms "), "{table}");
 }

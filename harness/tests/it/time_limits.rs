@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench::explore::{Plan, Sweep, sweep};
-use consensus_bench::run::{RunError, Stopped, count_commits, simulate, stoppable};
+use consensus_bench_explore::ScheduleParameters;
+use consensus_bench_run::run::{RunError, StopReason, count_commits, simulate, stoppable};
 use protocol_core::{Command, CommandId, Protocol, Settings, Simulation, SimulationSpec, Time};
 
 use crate::primary_backup::{Slip, WithSlip};
+use crate::schedules::sweep;
 
 const COMMANDS: u64 = 2_000;
 
@@ -35,16 +36,15 @@ fn time_limit_stops_work_including_nested_work() {
         commit(simulate(&WithSlip(Slip::None), &spec).unwrap());
     };
     let past = Some(Instant::now());
-    assert_eq!(stoppable(past, endless), Err(Stopped::OutOfTime));
+    assert_eq!(stoppable(past, endless), Err(StopReason::OutOfTime));
     let later = Some(Instant::now() + Duration::from_secs(3_600));
-    assert_eq!(stoppable(past, || stoppable(later, endless)), Ok(Err(Stopped::OutOfTime)));
+    assert_eq!(stoppable(past, || stoppable(later, endless)), Ok(Err(StopReason::OutOfTime)));
     assert_eq!(stoppable(past, || 7), Ok(7), "nothing is simulated");
 }
 
 #[test]
 fn schedules_skipped_by_time_limit_are_not_counted() {
-    let options = Sweep { plan: Plan::default(), seeds: 100, shrink_budget: 0 };
-    let explore = || sweep(&WithSlip(Slip::None), &Settings::default(), &options, || {}).unwrap();
+    let explore = || sweep(&WithSlip(Slip::None), ScheduleParameters::default(), 100, 0).unwrap();
     let report = stoppable(Some(Instant::now()), explore).unwrap();
     assert_eq!((report.seeds, report.findings.len()), (0, 0));
     assert_eq!(explore().seeds, 100);

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use consensus_bench::files::read_results;
-use consensus_bench::results::ScenarioResult;
+use consensus_bench_data::files::read_results;
+use consensus_bench_data::results::ScenarioResult;
 use tempfile::TempDir;
 
 const SCENARIOS: &str = r#"

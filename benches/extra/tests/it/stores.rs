@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::mpsc::channel;
 
-use consensus_bench::progress::Progress;
-use consensus_bench::results::Outcome;
-use consensus_bench::run::Limits;
 use consensus_bench::scenario;
+use consensus_bench_data::results::Outcome;
 use consensus_bench_extra::Redb;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::run::Limits;
 use protocol_conformance::conformance::stores;
 use protocol_core::{Command, CommandId, FaultyDisk, Wal};
 
@@ -59,8 +60,8 @@ fn a_leader_with_its_log_in_redb_is_killed_and_comes_back() {
     .unwrap();
     let suite = consensus_bench_extra::suite().select(&["raft-rs-redb".into()]).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    let pair = &suite.pairs(&scenarios, Limits::default()).unwrap()[0];
-    let result = pair.run(folder.path(), &Progress::default());
+    let job = &jobs_of(&suite, &scenarios, Limits::default()).unwrap()[0];
+    let result = job.run_sleeping(folder.path(), &Progress::default());
     assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
     assert!(result.safety.checked && result.faults[0].not_measured.is_none(), "{:?}", result.faults);
 }

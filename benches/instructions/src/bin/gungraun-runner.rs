@@ -4,8 +4,8 @@
 use std::io::Read;
 use std::process::{Command, ExitCode, Stdio};
 
-use consensus_bench::exit::{EXIT_REGRESSION, EXIT_TOOL};
-use consensus_bench::gate::instructions::NO_VALGRIND;
+use consensus_bench_gate::gate::instructions::NO_VALGRIND;
+use consensus_bench_process::exit::{EXIT_REGRESSION, EXIT_TOOL};
 use gungraun_runner::error::Error;
 
 fn main() -> ExitCode {

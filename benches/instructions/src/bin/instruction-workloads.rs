@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use consensus_bench::exit::{EXIT_TOOL, EXIT_UNSAFE};
-use consensus_bench::gate::instructions::{Counted, Per};
-use consensus_bench::resources::{CountingAllocator, ThreadHeapCounts};
+use consensus_bench::resources::CountingAllocator;
+use consensus_bench_gate::gate::instructions::{Per, WorkloadCounts};
 use consensus_bench_instructions::{names, prepare};
+use consensus_bench_process::exit::{EXIT_TOOL, EXIT_UNSAFE};
+use consensus_bench_run::resources::ThreadHeapCounts;
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
@@ -35,12 +36,12 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(name: &'static str, per: Per) -> Result<Counted, String> {
+fn run(name: &'static str, per: Per) -> Result<WorkloadCounts, String> {
     let mut routine = prepare(name)?;
     let before = ThreadHeapCounts::now().ok_or("heap allocations are not being counted")?;
     let operations = routine.run();
     let after = ThreadHeapCounts::now().ok_or("heap allocations are not being counted")?;
     routine.check()?;
     let ThreadHeapCounts { allocations, allocated_bytes } = after - before;
-    Ok(Counted { per, operations, allocations, allocated_bytes })
+    Ok(WorkloadCounts { per, operations, allocations, allocated_bytes })
 }

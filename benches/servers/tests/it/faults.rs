@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use consensus_bench::progress::Progress;
-use consensus_bench::results::{Outcome, ScenarioResult};
-use consensus_bench::run::Limits;
 use consensus_bench::scenario;
 use consensus_bench::suite::Suite;
-use consensus_bench_data::plan::Plans;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Scenarios;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use protocol_core::Protocol;
 use protocol_live::Server;
@@ -30,7 +31,8 @@ fn run_with(server: Server, settings: &[(&str, f64)], scenario: &str) -> Scenari
     let settings = settings.iter().map(|(name, value)| (name.to_string(), *value)).collect();
     let suite = Suite::of([Arc::new(server) as Arc<_>]).unwrap().with_settings(&settings).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    suite.pairs(&scenarios, Limits::default()).unwrap()[0].run(folder.path(), &Progress::default())
+    jobs_of(&suite, &scenarios, Limits::default()).unwrap()[0]
+        .run_sleeping(folder.path(), &Progress::default())
 }
 
 #[test]
@@ -121,8 +123,8 @@ fn loss_that_only_the_final_restart_reveals_names_that_restart() {
         kind = 'fault_tolerance'\nrate_per_s = 100\nbefore_s = 0.2\nfor_s = 2\nafter_s = 0.2\ncycles = 1\n\
         fault = [{ kind = 'flush_error', target = 'leader' }]";
     let suite = Suite::of([Arc::new(Mock::ordering(Slip::FlushesInVain)) as Arc<_>]).unwrap();
-    let job = job_of(&suite.all()[0], &Plans::parse("test", text).unwrap().all[0], Limits::default());
-    let row = job.run(tempfile::tempdir().unwrap().path(), &Progress::default());
+    let job = job_of(&suite.all()[0], &Scenarios::parse("test", text).unwrap().all[0], Limits::default());
+    let row = job.run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default());
     assert_eq!(row.outcome, Outcome::Unsafe);
     let first = &row.safety.violations[0];
     assert!(
@@ -165,8 +167,9 @@ fn acknowledging_without_a_quorum_is_detected_when_faults_overlap() {
         );
         // The mock's nodes share one log, so the leader waits for no follower.
         let suite = Suite::of([Arc::new(Mock::ordering(Slip::None)) as Arc<_>]).unwrap();
-        let job = job_of(&suite.all()[0], &Plans::parse("test", &text).unwrap().all[0], Limits::default());
-        job.run(tempfile::tempdir().unwrap().path(), &Progress::default()).outcome
+        let job =
+            job_of(&suite.all()[0], &Scenarios::parse("test", &text).unwrap().all[0], Limits::default());
+        job.run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default()).outcome
     };
     assert_eq!([outcome(0.3), outcome(1.0)], [Outcome::Unsafe, Outcome::Completed]);
 }

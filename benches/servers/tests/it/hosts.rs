@@ -4,7 +4,7 @@ use std::fs::{Permissions, write};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use consensus_bench::results::{Outcome, RunResults};
+use consensus_bench_data::results::{Outcome, RunResults};
 
 /// A stub for ssh that skips `-T -o BatchMode=yes -- NAME` and runs the command locally.
 const SSH: &str = "#!/bin/sh\nshift 5\nexec sh -c \"$*\"\n";

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use consensus_bench::progress::Progress;
-use consensus_bench::results::{Outcome, verdict_of};
-use consensus_bench::run::Limits;
 use consensus_bench::scenario;
+use consensus_bench_data::results::{Outcome, verdict_of};
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::run::Limits;
 use consensus_bench_servers::acknowledgement::observe;
 use protocol_core::Order;
 
@@ -20,12 +21,12 @@ fn each_serves_and_keeps_what_it_acknowledged() {
     for name in ["etcd", "zookeeper", "nats", "rabbitmq", "redis", "serf"] {
         suite.get(name).map_err(skip::not_installed).ok();
     }
-    let pairs = suite.pairs(&scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();
-    for pair in pairs.iter().filter(|pair| pair.protocol.slowest_start() <= WAIT_TIMEOUT) {
-        let result = pair.run(tempfile::tempdir().unwrap().path(), &Progress::default());
+    let jobs = jobs_of(&suite, &scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();
+    for pair in jobs.iter().filter(|job| job.protocol.slowest_start() <= WAIT_TIMEOUT) {
+        let result = job.run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default());
         assert_eq!(result.outcome, Outcome::Completed, "{}: {:?}", result.protocol, result.safety);
         // Gossip may miss a node.
-        let order = pair.protocol.descriptor().order;
+        let order = job.protocol.descriptor().order;
         let least = if order == Order::Set { 0.9 } else { 1.0 };
         assert!(result.metric("success_ratio").unwrap().value >= least, "{}", result.protocol);
         assert!(result.safety.checked, "{}", result.protocol);
@@ -64,8 +65,8 @@ fn redis_partition_loss_is_documented_and_metrics_are_kept() {
         "for_s = 8",
         &format!("for_s = {}", protocol_core::patient(Duration::from_secs(8)).as_secs()),
     );
-    let pairs = suite.pairs(&scenario::parse("test", &cut).unwrap(), Limits::default()).unwrap();
-    let result = pairs[0].run(tempfile::tempdir().unwrap().path(), &Progress::default());
+    let jobs = jobs_of(&suite, &scenario::parse("test", &cut).unwrap(), Limits::default()).unwrap();
+    let result = jobs[0].run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default());
     assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
     assert!(result.metric("cut_leader_unavailability_ns").is_some());
     assert!(result.safety.lost > 0 && verdict_of(&result).is_documented_loss(), "{:?}", result.safety);
@@ -79,8 +80,8 @@ fn clients_that_watch_register_and_lock_lose_nothing() {
         return skip::not_installed(missing);
     }
     let suite = suite.select(&["etcd".into()]).unwrap();
-    let pairs = suite.pairs(&scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();
-    let result = pairs[0].run(tempfile::tempdir().unwrap().path(), &Progress::default());
+    let jobs = jobs_of(&suite, &scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();
+    let result = jobs[0].run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default());
     assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
     assert_eq!(result.metric("success_ratio").unwrap().value, 1.0);
     assert!(result.safety.acknowledged >= 50, "{:?}", result.safety);

@@ -6,11 +6,12 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use consensus_bench::progress::Progress;
-use consensus_bench::results::Outcome;
-use consensus_bench::run::Limits;
 use consensus_bench::scenario;
 use consensus_bench::suite::Suite;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::run::Limits;
 use protocol_core::{Fault, LaunchSpec, Protocol, ReplicaId};
 use protocol_live::{Access, Running, Server, Service, endpoints};
 
@@ -66,8 +67,8 @@ fn run_stops_before_it_fills_an_external_store() {
     let run = |text: &str| {
         let mut scenarios = scenario::parse("test", text).unwrap();
         scenarios[0].replicas = 1;
-        let pairs = suite.pairs(&scenarios, Limits::default()).unwrap();
-        pairs[0].run(tempfile::tempdir().unwrap().path(), &Progress::default()).outcome
+        let jobs = jobs_of(&suite, &scenarios, Limits::default()).unwrap();
+        jobs[0].run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default()).outcome
     };
     let Outcome::Failed { reason } = run(BIG) else { panic!("it was let go on") };
     assert!(reason.contains("a quarter of what was free") && reason.contains("of 20.0 MB"), "{reason}");
@@ -93,14 +94,14 @@ fn external_clusters_are_measured_and_left_unchanged() {
         let mut suite = Suite::default();
         let ours = Arc::new(attached(service, &addresses));
         suite.register("running", ours.clone(), BTreeMap::new()).unwrap();
-        let pairs = suite.pairs(&scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();
-        let result = pairs[0].run(tempfile::tempdir().unwrap().path(), &Progress::default());
+        let jobs = jobs_of(&suite, &scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();
+        let result = jobs[0].run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default());
         assert_eq!(result.outcome, Outcome::Completed, "{name}: {:?}", result.safety);
         assert!(result.safety.checked && result.safety.acknowledged >= 50, "{name}: {:?}", result.safety);
         assert!(result.metric("cpu_ns_per_commit").is_none(), "{name}: that is its host's to know");
         let faults =
-            suite.pairs(&scenario::parse("test", LEADER_KILLED).unwrap(), Limits::default()).unwrap();
-        let refused = faults[0].run(tempfile::tempdir().unwrap().path(), &Progress::default());
+            jobs_of(&suite, &scenario::parse("test", LEADER_KILLED).unwrap(), Limits::default()).unwrap();
+        let refused = faults[0].run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default());
         let Outcome::Failed { reason } = &refused.outcome else { panic!("{name}: {:?}", refused.outcome) };
         assert!(reason.starts_with("not run: this cluster is managed externally"), "{name}: {reason}");
         // Redis reports how many commands it holds.

@@ -3,9 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench::results::{Better, ScenarioResult};
-use consensus_bench::run::{Limits, Pair};
-use consensus_bench::scenario::{self, Scenario};
+use consensus_bench::scenario;
+use consensus_bench_data::results::{Better, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::job_of;
 
 use super::planted::{Plant, Planted};
 
@@ -20,8 +23,8 @@ pub struct Case {
     pub planted: &'static str,
     /// The rule that has to come first.
     pub rule: &'static str,
-    /// The detuned pair.
-    pub pair: Pair,
+    /// The detuned job.
+    pub job: Job,
     /// The method that confirms the cause.
     pub proof: Proof,
 }
@@ -30,8 +33,8 @@ pub struct Case {
 pub enum Proof {
     /// A trial with the recommended setting.
     Trial,
-    /// A comparison of one metric with the same pair without the problem.
-    Without(Box<Pair>, Number),
+    /// A comparison of one metric with the same job without the problem.
+    Without(Box<Job>, Number),
 }
 
 /// A metric of a result, with its name and the direction in which it improves.
@@ -66,7 +69,7 @@ const REACHED: Number = Number {
 struct Virtual<'a> {
     topologies: &'a [&'a str],
     replicas: usize,
-    /// The TOML for the plan's `clients` and, if it has any, `rates_per_s`.
+    /// The TOML for the scenario's `clients` and, if it has any, `rates_per_s`.
     load: &'a str,
     /// The TOML for top-level keys of the scenario.
     keys: &'a str,
@@ -93,11 +96,11 @@ impl Virtual<'_> {
     }
 }
 
-pub fn pair(protocol: &str, scenario: &Scenario, settings: &[(&str, f64)]) -> Pair {
+pub fn job(protocol: &str, scenario: &Scenario, settings: &[(&str, f64)]) -> Job {
     let suite = consensus_bench_suite::suite();
-    let mut pair = suite.get(protocol).unwrap().pair(scenario, Limits::default());
-    pair.settings = settings.iter().map(|&(name, value)| (name.to_string(), value)).collect();
-    pair
+    let mut job = job_of(suite.get(protocol).unwrap(), scenario, Limits::default());
+    job.settings = settings.iter().map(|&(name, value)| (name.to_string(), value)).collect();
+    job
 }
 
 /// Returns a case with detuned settings.
@@ -109,7 +112,7 @@ fn set(
     place: &Virtual,
     settings: &[(&str, f64)],
 ) -> Case {
-    Case { name, planted, rule, pair: pair(protocol, &place.scenario(), settings), proof: Proof::Trial }
+    Case { name, planted, rule, job: job(protocol, &place.scenario(), settings), proof: Proof::Trial }
 }
 
 /// Returns a case with a problem inside the protocol.
@@ -120,10 +123,10 @@ fn hidden(
     plant: Plant,
     number: Number,
 ) -> Case {
-    let healthy = pair("raft-rs", &LAN.scenario(), &[]);
+    let healthy = job("raft-rs", &LAN.scenario(), &[]);
     let protocol = Arc::new(Planted { protocol: healthy.protocol.clone(), plant });
-    let detuned = Pair { protocol, ..pair("raft-rs", &LAN.scenario(), &[]) };
-    Case { name, planted, rule, pair: detuned, proof: Proof::Without(Box::new(healthy), number) }
+    let detuned = Job { protocol, ..job("raft-rs", &LAN.scenario(), &[]) };
+    Case { name, planted, rule, job: detuned, proof: Proof::Without(Box::new(healthy), number) }
 }
 
 /// Returns the cases in virtual time, which give the same results on every machine.
@@ -217,10 +220,10 @@ pub fn in_virtual_time() -> Vec<Case> {
     ]
 }
 
-/// Returns a pair with a window of one message, in these topologies.
-pub fn window_in(topologies: &[&str]) -> Pair {
+/// Returns a job with a window of one message, in these topologies.
+pub fn window_in(topologies: &[&str]) -> Job {
     let places = Virtual { topologies, ..WAN_OPEN };
-    pair("raft-rs", &places.scenario(), &[("max_inflight_messages", 1.0)])
+    job("raft-rs", &places.scenario(), &[("max_inflight_messages", 1.0)])
 }
 
 /// Returns the only case in real time: an open loop at a rate that no generator can reach.
@@ -230,13 +233,13 @@ pub fn overloaded_generator() -> Case {
             "[[scenario]]\nname = \"flood\"\narrivals = \"constant\"\n[[scenario.phase]]\nkind = \"steady\"\n\
              duration_s = 0.3\nrate_per_s = {rate}\n"
         );
-        pair("raft-rs", &scenario::parse("study", &text).unwrap()[0], &[])
+        job("raft-rs", &scenario::parse("study", &text).unwrap()[0], &[])
     };
     Case {
         name: "an overloaded generator",
         planted: "offer less",
         rule: "generator-limited",
-        pair: at(1e7),
+        job: at(1e7),
         proof: Proof::Without(Box::new(at(1e3)), REACHED),
     }
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use consensus_bench::advice::{Facts, Knob, find};
-use consensus_bench::results::{Change, ClusterConduct, TimingUsed};
-use consensus_bench::run::{VirtualCluster, VirtualOpenLoop};
-use consensus_bench::scenario::Arrivals;
+use consensus_bench_data::results::{Change, ClusterConduct, TimingUsed};
+use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_run::findings::{Facts, TunableValue, find};
+use consensus_bench_run::run::{VirtualCluster, VirtualOpenLoop};
 use protocol_core::{Order, Role, SimulationSpec, Timing};
 
 const PAYLOAD_BYTES: usize = 1 << 20;
@@ -52,8 +52,13 @@ fn served(timing: TimingUsed) -> (f64, ClusterConduct) {
 #[test]
 fn advised_election_timeout_lets_large_entries_commit() {
     let (before, conduct) = served(USUAL);
-    let knob =
-        |name: &str, role| Knob { name: name.into(), role, value: 0.0, default: 0.0, range: (0.0, 6e5) };
+    let knob = |name: &str, role| TunableValue {
+        name: name.into(),
+        role,
+        value: 0.0,
+        default: 0.0,
+        range: (0.0, 6e5),
+    };
     let facts = Facts {
         replicas: 3,
         payload_bytes: PAYLOAD_BYTES as f64,

@@ -6,18 +6,18 @@ mod cases;
 mod links;
 mod planted;
 
-use std::collections::BTreeMap;
-
 use cases::{Case, Number, Proof};
-use consensus_bench::advice::{Background, advise, pair_of, verify};
-use consensus_bench::progress::Progress;
-use consensus_bench::results::{
-    Advice, Better, Change, Effect, Manifest, Outcome, Recommendation, RunResults, SCHEMA_VERSION,
-    ScenarioResult, Status,
+use consensus_bench_advise::advice::advise;
+use consensus_bench_advise::trial::{TrialLength, job_of_row, verify};
+use consensus_bench_data::results::{
+    Advice, Better, Change, Effect, Outcome, Recommendation, ScenarioResult, Status,
 };
-use consensus_bench::run::{Limits, Pair};
-use consensus_bench::scenario;
-use consensus_bench::trial::Plan;
+use consensus_bench_data::scenario::Scenarios;
+use consensus_bench_load::progress::Progress;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::findings::Background;
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::Limits;
 
 use crate::exact::RESULTS;
 
@@ -28,35 +28,19 @@ const MISSED_AT_MOST: usize = 1;
 /// Scenarios of virtual time in which the defaults of every protocol are well tuned.
 const CONTROLS: [&str; 3] = ["cost", "wan", "virtual_scalability"];
 
-fn run(pair: &Pair) -> ScenarioResult {
+fn run(pair: &Job) -> ScenarioResult {
     let folder = tempfile::tempdir().unwrap();
-    pair.run(folder.path(), &Progress::default())
+    pair.run_sleeping(folder.path(), &Progress::default())
 }
 
 fn advice_on(results: Vec<ScenarioResult>) -> Advice {
     let suite = consensus_bench_suite::suite();
-    let results = RunResults {
-        schema_version: SCHEMA_VERSION,
-        run_id: "study".into(),
-        started_unix_s: 0,
-        complete: true,
-        manifest: Manifest {
-            harness_version: String::new(),
-            commit: None,
-            command: Vec::new(),
-            machine: consensus_bench::machine::describe(),
-            client_placement: String::new(),
-            topologies: BTreeMap::new(),
-        },
-        results,
-        analysis: None,
-    };
     let descriptor = |name: &str| suite.get(name).ok().map(|one| one.protocol.descriptor());
     advise(&results, descriptor, &Background::default())
 }
 
 fn first_of(case: &Case) -> Option<Recommendation> {
-    advice_on(vec![run(&case.pair)]).recommendations.into_iter().next()
+    advice_on(vec![run(&case.job)]).recommendations.into_iter().next()
 }
 
 /// Returns whether a recommendation names the case's rule and problem.
@@ -84,7 +68,8 @@ fn change(recommendation: &Recommendation) -> String {
 fn proven(first: &Recommendation, case: Case) -> (String, bool) {
     match case.proof {
         Proof::Trial => {
-            match verify(first, case.pair, &Plan { rounds: ROUNDS, ..Plan::default() }).unwrap() {
+            match verify(first, case.job, &TrialLength { rounds: ROUNDS, ..TrialLength::default() }).unwrap()
+            {
                 Some(Status::Verified { effect: found, .. }) => (effect(&found), true),
                 Some(Status::Rescued { rounds, .. }) => {
                     (format!("serves in {rounds} of {rounds} rounds, and in none before"), true)
@@ -92,13 +77,13 @@ fn proven(first: &Recommendation, case: Case) -> (String, bool) {
                 other => (format!("{other:?}"), false),
             }
         }
-        Proof::Without(healthy, number) => without(case.rule, [case.pair, *healthy], number),
+        Proof::Without(healthy, number) => without(case.rule, [case.job, *healthy], number),
     }
 }
 
 /// Compares the detuned and the healthy pair over several seeds. Returns a description of the result, and whether the
 /// healthy pair has a better median and does not trigger the rule.
-fn without(rule: &str, pairs: [Pair; 2], number: Number) -> (String, bool) {
+fn without(rule: &str, pairs: [Job; 2], number: Number) -> (String, bool) {
     let mut ratios = Vec::new();
     let mut is_silent = true;
     for seed in 1..=ROUNDS as u64 {
@@ -119,10 +104,10 @@ fn without(rule: &str, pairs: [Pair; 2], number: Number) -> (String, bool) {
 }
 
 fn controls() -> Vec<Recommendation> {
-    let all = scenario::profile("quick").unwrap();
-    let chosen = CONTROLS.map(|name| scenario::find(&all, name).unwrap().clone());
+    let all = Scenarios::of_profile("quick").unwrap();
+    let chosen = CONTROLS.map(|name| all.take(name).unwrap());
     let suite = consensus_bench_suite::suite();
-    let results: Vec<_> = suite.pairs(&chosen, Limits::default()).unwrap().iter().map(run).collect();
+    let results: Vec<_> = jobs_of(&suite, &chosen, Limits::default()).unwrap().iter().map(run).collect();
     assert!(results.iter().all(|result| result.outcome == Outcome::Completed));
     let advice = advice_on(results);
     assert!(advice.withheld.is_empty());
@@ -154,8 +139,9 @@ fn advice_is_verified_in_the_topology_that_caused_it() {
     let found = advice.recommendations.iter().find(|one| one.rule == "window-too-small").unwrap();
     let cell = found.cell.as_ref();
     assert_eq!(cell.map(|cell| cell.topology.as_str()), Some("wan3"));
-    let pair = pair_of(&result, cell, &consensus_bench_suite::suite(), Limits::default()).unwrap();
-    let tried = |pair| verify(found, pair, &Plan { rounds: ROUNDS, ..Plan::default() }).unwrap();
+    let pair = job_of_row(&result, cell, &consensus_bench_suite::suite(), Limits::default()).unwrap();
+    let tried =
+        |pair| verify(found, pair, &TrialLength { rounds: ROUNDS, ..TrialLength::default() }).unwrap();
     let status = tried(pair);
     assert!(matches!(status, Some(Status::Verified { .. })), "{status:?}");
     // Virtual time is deterministic, so the results are exactly equal.

@@ -1,9 +1,8 @@
-//! The dimensions of a plan, and a set of cases that covers every pair of their values.
+//! The dimensions of a scenario, and a set of cases that covers every pair of their values.
 
 use std::collections::BTreeSet;
 
-use consensus_bench::scenario::{StorageConfig, TransportKind};
-use consensus_bench_data::plan::{Event, EventKind};
+use consensus_bench_data::scenario::{Event, EventKind, StorageConfig, TransportKind};
 use protocol_core::{Change, Descriptor, Members, Order, ReplicaId};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -1,4 +1,4 @@
-//! Tests that every pair of values of a plan's dimensions runs correctly or is refused with a reason. A seeded sample
+//! Tests that every pair of values of a scenario's dimensions runs correctly or is refused with a reason. A seeded sample
 //! runs with the other tests, and `ci/study combinations` runs all cases.
 
 mod cases;
@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use cases::{Case, Dimensions, Happening, SettingsFrom, Subcommand};
-use consensus_bench::exit::{EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
-use consensus_bench::results::{Outcome, RunResults, ScenarioResult};
-use consensus_bench::scenario::{StorageConfig, TransportKind};
+use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
+use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_process::exit::{EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
 use protocol_core::patient;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
@@ -179,7 +179,7 @@ impl PreparedCase {
                 let said = text(&again.stdout);
                 let is_stale = again.status.code() == Some(EXIT_UNSAFE.into());
                 // A short run in real time may be inconclusive.
-                let is_undecided = !row.scenario.measure.is_virtual() && said.contains("\nundecided");
+                let is_undecided = !row.scenario.work.is_virtual() && said.contains("\nundecided");
                 assert!(
                     said.contains("\nreproduced")
                         || is_undecided
@@ -211,7 +211,7 @@ impl PreparedCase {
         assert_eq!(row.protocol, case.named() + if case.in_processes { "@processes" } else { "" });
         let network = if case.in_processes { TransportKind::Tcp } else { case.network };
         assert_eq!((row.scenario.network.kind, row.scenario.storage), (network, case.storage));
-        assert_eq!(row.scenario.measure.is_virtual(), case.is_virtual);
+        assert_eq!(row.scenario.work.is_virtual(), case.is_virtual);
         assert!(
             row.fsync.is_some() || case.is_virtual || case.storage == StorageConfig::Memory,
             "it had no log"
@@ -232,7 +232,7 @@ impl PreparedCase {
             let tails = row
                 .metrics
                 .iter()
-                .filter(|metric| metric.name.ends_with("_ns_p99"))
+                .filter(|metric| metric.key.name().ends_with("_ns_p99"))
                 .map(|metric| metric.value);
             let before =
                 row.faults.iter().flat_map(|fault| &fault.cycles).map(|cycle| cycle.p99_before_ns as f64);
@@ -240,7 +240,7 @@ impl PreparedCase {
         }
     }
 
-    /// Checks that the plan gives the same verdicts on the other clock, real or virtual, if it runs there.
+    /// Checks that the scenario gives the same verdicts on the other clock, real or virtual, if it runs there.
     fn check_other_clock(&self, row: &ScenarioResult) {
         let is_virtual = !self.case.is_virtual;
         let network = TransportKind::Channel;

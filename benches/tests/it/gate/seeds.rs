@@ -118,15 +118,14 @@ fn callgrind_counts_a_workload_in_a_process_of_its_own() {
         policy_path,
         reproduce: String::new(),
     };
-    let store = consensus_bench::store::Store {
+    let store = consensus_bench_store::Store {
         home: place.path().into(),
         committed: None,
         fingerprint: String::new(),
     };
     let program = env!("CARGO_BIN_EXE_consensus-bench");
     let programs = Programs { base: program.into(), head: program.into() };
-    let report =
-        judge_built(&consensus_bench_suite::suite(), &(&store).into(), &options, &programs, |_| ()).unwrap();
+    let report = judge_built(&consensus_bench_suite::suite(), &store, &options, &programs, |_| ()).unwrap();
     // The closed loop has three counts, and the workload one.
     let verdicts: Vec<_> = report.tiers[0].findings.iter().map(|one| (&*one.row, one.verdict)).collect();
     assert_eq!((report.tiers[0].judged, &verdicts[..]), (4, &[("mine/raft-rs", FindingVerdict::Passed)][..]));

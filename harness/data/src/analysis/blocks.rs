@@ -1,8 +1,7 @@
 //! Pairs the blocks of two rows that were measured under the same load, for a paired comparison.
 
 use crate::metric::{self, Key};
-use crate::results::Interval;
-use crate::row::Row;
+use crate::results::{Interval, ScenarioResult};
 
 /// The maximum share of blocks that may be dropped for a zero or missing value. Beyond it the rest no longer represents
 /// the phase: a row that stalled for a while would be judged only by the time in which it ran.
@@ -11,7 +10,7 @@ const MAX_DROPPED_SHARE: f64 = 0.1;
 /// Returns the metric's values in the blocks of the measured phases, pairing the blocks of both rows by offset. Returns
 /// `None` if blocks don't have the metric, or if the rows did not run under the same load, for example because an
 /// adaptive ramp diverged or the blocks differ.
-pub(super) fn pairs(first: &Row, second: &Row, key: &Key) -> Option<Vec<(f64, f64)>> {
+pub(super) fn pairs(first: &ScenarioResult, second: &ScenarioResult, key: &Key) -> Option<Vec<(f64, f64)>> {
     let value = block_metric(key)?;
     let first = measured_blocks(first)?;
     let second = measured_blocks(second)?;
@@ -28,7 +27,7 @@ pub(super) fn pairs(first: &Row, second: &Row, key: &Key) -> Option<Vec<(f64, f6
     (left_out as f64 <= MAX_DROPPED_SHARE * first.len() as f64).then_some(pairs)
 }
 
-fn measured_blocks(row: &Row) -> Option<Vec<Interval>> {
+fn measured_blocks(row: &ScenarioResult) -> Option<Vec<Interval>> {
     Some(row.measured_intervals().copied().collect::<Vec<_>>()).filter(|blocks| !blocks.is_empty())
 }
 

@@ -3,8 +3,7 @@
 
 use super::Group;
 use crate::metric::{self, Key};
-use crate::results::{Crossing, CurveComparison, CurveOutcome, CurvePoint};
-use crate::row::Row;
+use crate::results::{Crossing, CurveComparison, CurveOutcome, CurvePoint, ScenarioResult};
 
 /// Curves that differ by less than this share count as equal. A single probe's percentile is hardly more precise, and
 /// nearly equal curves would otherwise cross at every probe.
@@ -19,7 +18,7 @@ const LATENCIES: [(&Key, LatencyFn); 2] =
 
 /// Compares every pair of the group's undisturbed rows that have curves, for each latency.
 pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
-    let rows: Vec<(&Row, &[CurvePoint])> = group
+    let rows: Vec<(&ScenarioResult, &[CurvePoint])> = group
         .rows
         .iter()
         .filter(|row| row.disturbed.is_empty())

@@ -2,7 +2,7 @@
 
 use protocol_core::{Family, Seal, StorageSpec};
 
-use crate::row::Row;
+use crate::results::ScenarioResult;
 use crate::scenario::StorageConfig;
 
 /// The extra work that a row does besides reaching agreement.
@@ -15,7 +15,7 @@ pub(super) struct ExtraWork {
 }
 
 impl ExtraWork {
-    pub(super) fn from_result(row: &Row) -> ExtraWork {
+    pub(super) fn from_result(row: &ScenarioResult) -> ExtraWork {
         let set = |name: &str| row.settings.get(name).copied();
         // Results hold only the settings that were given. By default clients sign where replicas do.
         let replicas_sign = row.family == Family::Byzantine.name()
@@ -23,7 +23,7 @@ impl ExtraWork {
         let compaction = set(StorageSpec::COMPACTION.name).unwrap_or(StorageSpec::COMPACTION.default);
         ExtraWork {
             clients_sign: set(Seal::CLIENT_SIGNATURES.name).map_or(replicas_sign, |flag| flag != 0.0),
-            compaction_mib: (row.plan.storage != StorageConfig::Memory).then_some(compaction),
+            compaction_mib: (row.scenario.storage != StorageConfig::Memory).then_some(compaction),
         }
     }
 

@@ -2,9 +2,8 @@
 //! protocols.
 
 use crate::metric::{self, Key};
-use crate::plan::Plan;
-use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking, reason_not_to_compare};
-use crate::row::Row;
+use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking, ScenarioResult, reason_not_to_compare};
+use crate::scenario::Scenario;
 use crate::task::TaskDifference;
 
 mod blocks;
@@ -28,7 +27,7 @@ const COST_METRICS: [&Key; 5] = [
 ];
 
 /// Compares the protocols of a run, scenario by scenario. Scenarios with only one row are skipped.
-pub fn analysis_of(rows: &[Row]) -> Analysis {
+pub fn analysis_of(rows: &[ScenarioResult]) -> Analysis {
     let mut analysis = Analysis::default();
     for group in group_peers(rows) {
         analysis.rankings.extend(ranking::rankings(&group));
@@ -39,13 +38,13 @@ pub fn analysis_of(rows: &[Row]) -> Analysis {
 }
 
 /// Returns only the rankings. The rows may come from one or several runs.
-pub fn rankings_of<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ranking> {
+pub fn rankings_of<'a>(rows: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Ranking> {
     group_peers(rows).iter().flat_map(ranking::rankings).collect()
 }
 
 /// Returns whether two rows are comparable: they have the same work, latency target, guarantee, client authentication
 /// and log compaction.
-pub fn are_peer_rows(a: &Row, b: &Row) -> bool {
+pub fn are_peer_rows(a: &ScenarioResult, b: &ScenarioResult) -> bool {
     have_same_requirements(a, b)
         && ExtraWork::from_result(a) == ExtraWork::from_result(b)
         && a.task() == b.task()
@@ -53,22 +52,23 @@ pub fn are_peer_rows(a: &Row, b: &Row) -> bool {
 
 /// Describes the first thing in a row's work that differs in `other`, such as `signed commands`. Returns `None` if their
 /// work is equal.
-pub fn describe_work_beside(row: &Row, other: &Row) -> Option<String> {
-    let of_target = || (row.plan.target != other.plan.target).then(|| "its own latency target".into());
+pub fn describe_work_beside(row: &ScenarioResult, other: &ScenarioResult) -> Option<String> {
+    let of_target =
+        || (row.scenario.target != other.scenario.target).then(|| "its own latency target".into());
     let of_settings = || ExtraWork::from_result(row).describe_beside(ExtraWork::from_result(other));
     row.task().describe_beside(&other.task()).or_else(of_settings).or_else(of_target)
 }
 
-fn have_same_requirements(a: &Row, b: &Row) -> bool {
-    a.plan.name == b.plan.name && a.promise == b.promise && a.plan.target == b.plan.target
+fn have_same_requirements(a: &ScenarioResult, b: &ScenarioResult) -> bool {
+    a.scenario.name == b.scenario.name && a.promise == b.promise && a.scenario.target == b.scenario.target
 }
 
 /// The rows of one scenario that have the same guarantee and ran with the same load, cluster, network and storage.
 struct Group<'a> {
     /// The first row. All other rows are comparable with it.
-    first: &'a Row,
+    first: &'a ScenarioResult,
     /// Rows with numbers that may be compared.
-    rows: Vec<&'a Row>,
+    rows: Vec<&'a ScenarioResult>,
     /// The rows that cannot be ranked.
     not_ranked: Vec<NotRanked>,
 }
@@ -78,8 +78,8 @@ impl Group<'_> {
         self.rows.len() + self.not_ranked.len()
     }
 
-    fn scenario(&self) -> &Plan {
-        &self.first.plan
+    fn scenario(&self) -> &Scenario {
+        &self.first.scenario
     }
 
     fn network(&self) -> String {
@@ -92,7 +92,7 @@ impl Group<'_> {
 }
 
 /// Returns the groups of at least two rows, in the order in which their scenarios first appear.
-fn group_peers<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Group<'a>> {
+fn group_peers<'a>(rows: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Group<'a>> {
     let mut groups: Vec<Group> = Vec::new();
     for row in rows {
         let index = groups.iter().position(|group| are_peer_rows(group.first, row)).unwrap_or_else(|| {
@@ -117,7 +117,7 @@ fn report_unequal_work(groups: &mut [Group]) {
     for index in alone {
         let row = groups[index].first;
         let task = row.task();
-        let is_alike = |other: &Row| {
+        let is_alike = |other: &ScenarioResult| {
             have_same_requirements(other, row)
                 && !matches!(task.difference(&other.task()), Some(TaskDifference::Scenario(_)))
         };
@@ -139,7 +139,7 @@ fn costs(group: &Group) -> Vec<Costs> {
         let values = group.rows.iter().filter_map(|row| row.metric(key)).map(|metric| metric.value);
         values.min_by(f64::total_cmp)
     };
-    let cost = |row: &Row, key: &Key| {
+    let cost = |row: &ScenarioResult, key: &Key| {
         let metric = row.metric(key)?;
         Some(Cost {
             metric: key.to_string(),
@@ -151,7 +151,7 @@ fn costs(group: &Group) -> Vec<Costs> {
                 .and_then(|least| consensus_bench_stats::ratio(least, metric.value)),
         })
     };
-    let of_row = |row: &&Row| Costs {
+    let of_row = |row: &&ScenarioResult| Costs {
         scenario: group.scenario().name.clone(),
         network: group.network(),
         storage: group.storage(),

@@ -4,8 +4,9 @@ use consensus_bench_stats as stats;
 
 use super::{Group, blocks};
 use crate::metric::{self, Key, Kind, Part};
-use crate::results::{Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio};
-use crate::row::Row;
+use crate::results::{
+    Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio, ScenarioResult,
+};
 use crate::summary::was_cut_short;
 
 /// The ranked metrics, in order.
@@ -55,7 +56,7 @@ fn ranked_keys<'a>(group: &Group<'a>) -> Vec<&'a Key> {
 
 /// A row's value for a metric, with its uncertainty.
 struct Entry<'a> {
-    row: &'a Row,
+    row: &'a ScenarioResult,
     metric: Metric,
     /// Whether the interval is a bracket, whose lower end met the latency target and whose upper end did not.
     bracket: bool,
@@ -71,7 +72,7 @@ impl Entry<'_> {
 }
 
 /// Returns the row's value for a metric, or the reason why it has no value that can be ranked.
-fn entry<'a>(row: &'a Row, key: &Key) -> Result<Entry<'a>, String> {
+fn entry<'a>(row: &'a ScenarioResult, key: &Key) -> Result<Entry<'a>, String> {
     let missing = || {
         let part = key.part();
         let fault = row.faults.iter().find(|fault| *part == Part::Episode(fault.fault.clone()));
@@ -122,13 +123,13 @@ fn exclude_differing_timeouts(entries: &mut Vec<Entry>, not_ranked: &mut Vec<Not
 
 /// Returns whether the slowest round of `row` beats the fastest round of `other` in this rate, or `None` if one of them
 /// lacks the rate.
-fn is_faster(row: &Row, other: &Row, rate: &Key) -> Option<bool> {
+fn is_faster(row: &ScenarioResult, other: &ScenarioResult, rate: &Key) -> Option<bool> {
     Some(row.metric(rate)?.lower? > other.metric(rate)?.upper?)
 }
 
 /// Excludes the throughputs of rows that are ahead of each other with different numbers of requests in flight.
 fn exclude_changing_orders(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked>) {
-    let is_overtaken = |row: &Row, other: &Row| {
+    let is_overtaken = |row: &ScenarioResult, other: &ScenarioResult| {
         is_faster(row, other, metric::THROUGHPUT_PER_S) == Some(true)
             && is_faster(other, row, metric::FEWER_CLIENTS_PER_S) == Some(true)
     };
@@ -142,7 +143,7 @@ fn exclude_changing_orders(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRan
 fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
     let mut entries = Vec::new();
     let mut not_ranked = Vec::new();
-    let is_piped = |row: &Row| row.metric(metric::THROUGH_PIPE).is_some();
+    let is_piped = |row: &ScenarioResult| row.metric(metric::THROUGH_PIPE).is_some();
     let are_all_piped = group.rows.iter().all(|row| is_piped(row));
     for row in &group.rows {
         match entry(row, key) {

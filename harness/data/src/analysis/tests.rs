@@ -7,15 +7,15 @@ use crate::results::{
 };
 
 /// Returns a row with neither metrics nor blocks.
-fn row(protocol: &str) -> Row {
-    let mut result = files::sample_run().rows.remove(0);
+fn row(protocol: &str) -> ScenarioResult {
+    let mut result = files::sample_run().results.remove(0);
     result.protocol = protocol.into();
     result.metrics.clear();
     result.phases[1].intervals.clear();
     result
 }
 
-fn with_metric(mut row: Row, name: &str, value: f64, ends: Option<(f64, f64)>) -> Row {
+fn with_metric(mut row: ScenarioResult, name: &str, value: f64, ends: Option<(f64, f64)>) -> ScenarioResult {
     let better =
         if name.ends_with("per_s") || name == "success_ratio" { Better::Higher } else { Better::Lower };
     row.metrics.push(Metric {
@@ -32,7 +32,7 @@ fn with_metric(mut row: Row, name: &str, value: f64, ends: Option<(f64, f64)>) -
 }
 
 /// Gives a row blocks at one offered rate, with these median latencies.
-fn with_blocks(mut row: Row, p50_ns: &[u64]) -> Row {
+fn with_blocks(mut row: ScenarioResult, p50_ns: &[u64]) -> ScenarioResult {
     let block = |(index, p50_ns): (usize, &u64)| Interval {
         start_s: index as f64,
         duration_s: 1.0,
@@ -62,12 +62,12 @@ fn blocks(factor: f64) -> Vec<u64> {
         .into()
 }
 
-fn latency(protocol: &str, value: f64, ends: (f64, f64)) -> Row {
+fn latency(protocol: &str, value: f64, ends: (f64, f64)) -> ScenarioResult {
     with_metric(row(protocol), "response_ns_p50", value, Some(ends))
 }
 
 /// Returns the ranking of `rows`, and asserts that there is exactly one.
-fn ranking(rows: &[Row]) -> Ranking {
+fn ranking(rows: &[ScenarioResult]) -> Ranking {
     let mut analysis = analysis_of(rows);
     assert_eq!(analysis.rankings.len(), 1, "{analysis:?}");
     analysis.rankings.remove(0)
@@ -138,7 +138,7 @@ fn blocks_under_another_load_or_with_gaps_are_not_paired() {
     assert_eq!(basis(|blocks| blocks[3..5].iter_mut().for_each(|block| block.p50_ns = 0)), Basis::Intervals);
 
     // Four blocks are too few for a verdict.
-    let short = |row: &Row| {
+    let short = |row: &ScenarioResult| {
         let mut short = row.clone();
         short.phases[1].intervals.truncate(4);
         short
@@ -148,7 +148,7 @@ fn blocks_under_another_load_or_with_gaps_are_not_paired() {
 
 #[test]
 fn every_block_metric_is_read_from_the_blocks() {
-    let fill = |mut row: Row, factor: f64| {
+    let fill = |mut row: ScenarioResult, factor: f64| {
         for block in &mut row.phases[1].intervals {
             block.succeeded = (900.0 / factor) as u64;
             block.answered = Some(block.succeeded);
@@ -259,15 +259,15 @@ fn only_rows_of_the_same_scenario_are_compared() {
     let a = latency("a", 10.0, (9.0, 11.0));
     assert_eq!(analysis_of(std::slice::from_ref(&a)), Analysis::default());
     let mut larger = latency("b", 20.0, (19.0, 21.0));
-    larger.plan.replicas = 5;
+    larger.scenario.replicas = 5;
     let mut durable = latency("b", 20.0, (19.0, 21.0));
-    durable.plan.storage = crate::scenario::StorageConfig::Wal;
+    durable.scenario.storage = crate::scenario::StorageConfig::Wal;
     assert_eq!(analysis_of(&[a.clone(), larger, durable.clone()]), Analysis::default());
 
     let mut described = latency("b", 20.0, (19.0, 21.0));
-    described.plan.about = "in other words".into();
+    described.scenario.about = "in other words".into();
     let mut other = latency("c", 20.0, (19.0, 21.0));
-    other.plan.storage = crate::scenario::StorageConfig::Wal;
+    other.scenario.storage = crate::scenario::StorageConfig::Wal;
     let found = analysis_of(&[a, durable, described, other]).rankings;
     let storages: Vec<&str> = found.iter().map(|ranking| ranking.storage.as_str()).collect();
     assert_eq!(storages, ["memory", "wal"]);
@@ -317,7 +317,7 @@ fn outages_are_ranked_only_among_rows_with_the_same_election_window() {
 fn rows_with_different_guarantees_are_ranked_separately() {
     let of = |name: &str, promise: &str| {
         let row = with_metric(row(name), "crash_leader_unavailability_ns", 10.0, None);
-        Row { promise: promise.into(), ..row }
+        ScenarioResult { promise: promise.into(), ..row }
     };
     let found = analysis_of(&[of("a", "much"), of("b", "little"), of("c", "much"), of("d", "none")]);
     let places =
@@ -331,8 +331,8 @@ fn rows_with_different_guarantees_are_ranked_separately() {
 fn rows_that_do_other_work_are_not_ranked_against_each_other() {
     let of = |name: &str, implementation: &str, settings: &[(&str, f64)]| {
         let mut row = with_metric(row(name), "crash_leader_unavailability_ns", 10.0, None);
-        row.plan.storage = crate::scenario::StorageConfig::Wal;
-        Row {
+        row.scenario.storage = crate::scenario::StorageConfig::Wal;
+        ScenarioResult {
             family: protocol_core::Family::Byzantine.name().into(),
             implementation: implementation.into(),
             settings: settings.iter().map(|&(name, value)| (name.into(), value)).collect(),
@@ -340,7 +340,7 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
         }
     };
     let short = |name: &str| name.split(' ').next().unwrap().to_string();
-    let ranked = |rows: &[Row]| -> Vec<Vec<String>> {
+    let ranked = |rows: &[ScenarioResult]| -> Vec<Vec<String>> {
         let lines = |ranking: &Ranking| {
             let left =
                 ranking.not_ranked.iter().map(|row| format!("{}: {}", short(&row.protocol), row.reason));
@@ -362,7 +362,7 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
     let compacts = "f: its log is compacted every 128 MiB, but the logs of the ranked rows every 64 MiB";
     let mut rows = [a, same, rare];
     assert_eq!(ranked(&rows), [["a", "e", compacts]]);
-    rows.iter_mut().for_each(|row| row.plan.storage = crate::scenario::StorageConfig::Memory);
+    rows.iter_mut().for_each(|row| row.scenario.storage = crate::scenario::StorageConfig::Memory);
     assert_eq!(ranked(&rows), [["a", "e", "f"]], "no log is compacted in memory");
 }
 
@@ -380,7 +380,7 @@ fn all_zero_and_directionless_metrics_are_not_ranked() {
     assert_eq!(found.places[1].ratio_to_best, None);
 }
 
-fn with_knee(protocol: &str, held: Option<f64>, broke: Option<f64>, limit: KneeLimit) -> Row {
+fn with_knee(protocol: &str, held: Option<f64>, broke: Option<f64>, limit: KneeLimit) -> ScenarioResult {
     let mut result = row(protocol);
     if let Some(held) = held {
         result = with_metric(result, "sustainable_per_s", held, None);
@@ -518,7 +518,7 @@ fn other_timelines_are_named_and_not_ranked() {
     let under = |protocol: &str, at_s: &str| {
         let mut row = planned(&format!("event = [{}]", CRASH.replace("0.5", at_s)));
         let result = latency(protocol, 100.0, (90.0, 110.0));
-        row = Row { plan: row.plan.clone(), ..result };
+        row = ScenarioResult { scenario: row.scenario.clone(), ..result };
         row
     };
     let found = rankings_of(&[under("a", "0.5"), under("later", "0.6"), under("b", "0.5")]);
@@ -532,8 +532,8 @@ fn other_timelines_are_named_and_not_ranked() {
 fn fixed_work_is_ranked_only_if_both_numbers_in_flight_agree() {
     let fixed = |protocol, rates: [f64; 2], commands| {
         let mut row = with_metric(row(protocol), "fixed_commands", commands, None);
-        row.plan.work = crate::plan::Work::FixedWork(Default::default());
-        row.plan.phases = Vec::new();
+        row.scenario.work = crate::scenario::Work::FixedWork(Default::default());
+        row.scenario.phases = Vec::new();
         for (name, rate) in ["throughput_per_s", "fewer_clients_per_s"].into_iter().zip(rates) {
             row = with_metric(row, name, rate, Some((0.9 * rate, 1.1 * rate)));
         }

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Bottleneck, ExactCell, Severity};
 use crate::escape::printable;
-use crate::inner::ToInner;
 
 /// Advice on the results of a run, the most promising first.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -32,7 +31,7 @@ pub struct Recommendation {
     pub protocol: String,
     /// Scenario.
     pub scenario: String,
-    /// The combination of the scenario's plan that the recommendation applies to; none if the scenario has no plan.
+    /// The scenario's combination that the recommendation applies to; none if the scenario has no combinations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cell: Option<Cell>,
     /// The severity of the problem.
@@ -57,7 +56,7 @@ pub struct Recommendation {
     pub status: Status,
 }
 
-/// One combination of topology, cluster size and load in a virtual-time plan.
+/// One combination of topology, cluster size and load in a virtual-time scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Cell {
     /// The topology, which places replicas and clients.
@@ -238,8 +237,7 @@ impl Status {
 
 impl Cell {
     /// Returns the topology, size and load of a measured cell.
-    pub fn of(cell: &impl ToInner<ExactCell>) -> Cell {
-        let cell = cell.to_inner();
+    pub fn of(cell: &ExactCell) -> Cell {
         let load = cell.offered_per_s.map_or(CellLoad::Clients(cell.clients), CellLoad::RatePerS);
         Cell { topology: cell.topology.clone(), replicas: cell.replicas, load }
     }

@@ -6,10 +6,11 @@ use consensus_bench_load::load_kind::LoadKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::headline::named;
 use super::key::{Key, Part};
 use super::{ClusterConduct, Metric};
 use crate::metric;
-use crate::row::Row;
+use crate::results::ScenarioResult;
 
 /// The counts and latencies of every combination in virtual time. They are the same on every machine.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -67,9 +68,9 @@ pub struct GrowthFit {
 }
 
 impl ExactCell {
-    /// Returns the metric with this key.
-    pub fn metric(&self, key: &Key) -> Option<&Metric> {
-        self.metrics.iter().find(|metric| metric.key == key)
+    /// Returns the metric with this name.
+    pub fn metric(&self, name: impl AsRef<str>) -> Option<&Metric> {
+        named(&self.metrics, name)
     }
 
     /// Returns the cell's `Part`, assuming a built-in topology. [`part_of`] works for all topologies.
@@ -94,7 +95,7 @@ impl ExactCell {
 }
 
 /// Returns the part under which a result lists the metrics of one of its cells.
-pub fn part_of(row: &Row, cell: &ExactCell) -> Part {
+pub fn part_of(row: &ScenarioResult, cell: &ExactCell) -> Part {
     let cells = row.exact.as_ref().map_or(&[][..], |exact| &exact.cells);
     let place = |cell: &ExactCell| (cell.topology.clone(), cell.replicas, cell.clients, cell.offered_per_s);
     let listed = || {
@@ -188,7 +189,7 @@ mod tests {
 
     #[test]
     fn cell_metrics_are_found_under_their_stored_names() {
-        let mut result = files::sample_run().rows.remove(0);
+        let mut result = files::sample_run().results.remove(0);
         let metrics = result.metrics[..2].to_vec();
         let cell = |topology: &str, clients| ExactCell {
             topology: topology.into(),

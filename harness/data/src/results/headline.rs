@@ -1,10 +1,10 @@
 //! Headline values: the version of a metric that main tables show and that judgements and rankings use.
 
 use super::declared::Kind;
-use super::key::{Key, Part, Variant};
+use super::key::{Part, Variant};
 use super::{Metric, PhaseResult};
 use crate::metric;
-use crate::row::Row;
+use crate::results::ScenarioResult;
 
 /// The name suffix of a latency that excludes the requests in flight during a stall of the machine.
 pub const OUTSIDE_STALLS: &str = "_outside_stalls";
@@ -33,34 +33,36 @@ pub fn guarantee_in_words(promise: &str) -> String {
         .replace("that lives and lived when it was sent", "that has been up since it was sent")
 }
 
-fn named<'a>(metrics: &'a [Metric], key: &Key) -> Option<&'a Metric> {
-    metrics.iter().find(|metric| metric.key == key)
+/// Returns the metric with this name.
+pub(super) fn named(metrics: &[Metric], name: impl AsRef<str>) -> Option<&Metric> {
+    metrics.iter().find(|metric| metric.key.name() == name.as_ref())
 }
 
 /// Returns the share of requests that the latencies outside stalls exclude, or `None` if they exclude none.
 pub fn left_out(metrics: &[Metric]) -> Option<f64> {
     let share = named(metrics, metric::STALLED_SHARE)?.value;
     let outside = metrics.iter().find(|metric| metric.key.variant() == Variant::OutsideStalls)?;
-    let all = named(metrics, &outside.key.shown())?;
+    let all = named(metrics, outside.key.shown())?;
     Some(share).filter(|_| outside.n < all.n)
 }
 
-fn headline<'a>(metrics: &'a [Metric], key: &Key) -> Option<&'a Metric> {
+fn headline<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
+    let all = named(metrics, name)?;
     let response =
-        Some(key).filter(|key| key.quantity().kind == Kind::Response && key.variant() == Variant::Plain);
-    let outside = response.and_then(|key| named(metrics, &key.with(Variant::OutsideStalls)));
+        Some(&all.key).filter(|key| key.quantity().kind == Kind::Response && key.variant() == Variant::Plain);
+    let outside = response.and_then(|key| named(metrics, key.with(Variant::OutsideStalls)));
     let left_out = named(metrics, metric::STALLED_SHARE).map(|share| share.value);
-    outside_or_all(outside, named(metrics, key), left_out)
+    outside_or_all(outside, Some(all), left_out)
 }
 
-impl Row {
+impl ScenarioResult {
     /// Returns the metric as headline tables, latency targets and rankings use it. For a response time this is the
     /// value outside the machine's stalls, if available, because the protocol does not cause those stalls.
-    pub fn headline(&self, key: &Key) -> Option<&Metric> {
-        headline(&self.metrics, key)
+    pub fn headline(&self, name: impl AsRef<str>) -> Option<&Metric> {
+        headline(&self.metrics, name.as_ref())
     }
 
-    /// Returns the share of requests that [`headline`](Row::headline) excludes from response times, or
+    /// Returns the share of requests that [`headline`](ScenarioResult::headline) excludes from response times, or
     /// `None` if it excludes none.
     pub fn left_out_share(&self) -> Option<f64> {
         left_out(&self.metrics).filter(|share| may_leave_out(*share))
@@ -86,9 +88,9 @@ impl Row {
 }
 
 impl PhaseResult {
-    /// See [`Row::headline`].
-    pub fn headline(&self, key: &Key) -> Option<&Metric> {
-        headline(&self.metrics, key)
+    /// See [`ScenarioResult::headline`].
+    pub fn headline(&self, name: impl AsRef<str>) -> Option<&Metric> {
+        headline(&self.metrics, name.as_ref())
     }
 }
 
@@ -99,8 +101,8 @@ mod tests {
     use crate::files;
 
     /// Returns a result with a latency outside stalls that excludes the share `left_out` of the requests.
-    fn result(left_out: f64) -> (Row, Metric, Metric) {
-        let mut result = files::sample_run().rows.remove(0);
+    fn result(left_out: f64) -> (ScenarioResult, Metric, Metric) {
+        let mut result = files::sample_run().results.remove(0);
         let all = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
         assert_eq!(result.headline(metric::RESPONSE_NS_P99), Some(&all));
         assert_eq!(result.left_out_share(), None);

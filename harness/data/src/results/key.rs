@@ -184,6 +184,12 @@ impl Key {
 }
 
 /// The key with the empty name, which no metric has.
+impl AsRef<str> for Key {
+    fn as_ref(&self) -> &str {
+        self.name()
+    }
+}
+
 impl Default for Key {
     fn default() -> Key {
         Key::declared(&Quantity::UNKNOWN)

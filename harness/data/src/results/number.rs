@@ -24,8 +24,8 @@ use super::declared::{Form, Kind};
 use super::key::{Key, Part};
 use super::{Class, CurvePoint, KneeLimit, Knob, Metric};
 use crate::metric;
-use crate::row::Row;
-use crate::scenario::plan::{Clock, Work};
+use crate::results::ScenarioResult;
+use crate::scenario::{Clock, Work};
 
 /// A percentile above the median needs this many samples beyond it.
 pub const FEWEST_BEYOND: f64 = 15.0;
@@ -265,8 +265,8 @@ pub struct Qualified {
 
 impl Qualified {
     /// Converts a number, or returns `None` if it is simply exact or measured.
-    pub fn of(number: impl Into<Number>) -> Option<Qualified> {
-        let Number { kind, metric, reason, follows, .. } = number.into();
+    pub fn of(number: Number) -> Option<Qualified> {
+        let Number { kind, metric, reason, follows, .. } = number;
         let is_plain = matches!(kind, NumberKind::Exact | NumberKind::Measured) && follows.is_empty();
         let is_bound = matches!(kind, NumberKind::AtLeast | NumberKind::BelowResolution);
         let bound = is_bound.then_some(metric.value);
@@ -283,10 +283,10 @@ fn samples_beyond(form: Form, samples: f64) -> Option<f64> {
     Some(samples * f64::from(10_000 - below) / 10_000.0)
 }
 
-impl Row {
-    /// Returns the [headline](Row::headline) metric with this key as a classified number.
-    pub fn number(&self, key: &Key) -> Option<Number> {
-        self.headline(key).map(|metric| self.number_of(metric))
+impl ScenarioResult {
+    /// Returns the number with this name as tables show it. A response time is the [headline](Self::headline) one.
+    pub fn number(&self, name: impl AsRef<str>) -> Option<Number> {
+        self.headline(name).map(|metric| self.number_of(metric))
     }
 
     /// Returns whether other work on the machine may have changed this metric of the row. Such work delays a cluster, so
@@ -311,7 +311,7 @@ impl Row {
         self.classify(metric, &|key| self.metric(key))
     }
 
-    /// Returns a function that works like [`number_of`](Row::number_of), but does not search the row's
+    /// Returns a function that works like [`number_of`](ScenarioResult::number_of), but does not search the row's
     /// metrics at each call. Use it to classify all of them.
     #[doc(hidden)]
     pub fn classifier(&self) -> impl Fn(&Metric) -> Number {
@@ -347,7 +347,7 @@ impl Row {
             }
             _ => {}
         }
-        let timeout_ns = self.plan.timeout_ms * 1e6;
+        let timeout_ns = self.scenario.timeout_ms * 1e6;
         let is_percentile = matches!(key.quantity().form, Form::Percentile(_) | Form::CyclePercentile);
         // Histograms keep three digits.
         let timed_out = matches!(key.quantity().kind, Kind::Response | Kind::Service)
@@ -356,12 +356,12 @@ impl Row {
         // The clients of groups wait for every answer, and a cell in virtual time has its own success.
         if timed_out
             && number.kind.is_value()
-            && !matches!(self.plan.work, Work::Exact(_) | Work::Groups { .. })
+            && !matches!(self.scenario.work, Work::Exact(_) | Work::Groups { .. })
         {
             number = number.into_bound(NumberKind::AtLeast, timeout_ns, unanswered::UNANSWERED);
         }
         number = number.with_success(find);
-        if let Some(load) = self.plan.work.event_load().filter(|load| load.clock == Clock::Real) {
+        if let Some(load) = self.scenario.work.event_load().filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;
             if key.is(metric::RESPONSE_NS_P99_BEFORE) && samples / 100.0 < FEWEST_BEYOND {
                 number = number.into_absent(TOO_FEW_SAMPLES);
@@ -397,7 +397,7 @@ impl Row {
                     return Number { kind: NumberKind::Range, ..number };
                 }
             },
-            _ if matches!(self.plan.work, Work::FixedWork(_)) && metric.lower.is_some() => {
+            _ if matches!(self.scenario.work, Work::FixedWork(_)) && metric.lower.is_some() => {
                 return Number { kind: NumberKind::Range, ..number };
             }
             _ if key == metric::SETTLED_HEAP_BYTES
@@ -452,7 +452,7 @@ impl Row {
     fn saturation(&self) -> Option<f64> {
         // The messages of servers are not counted.
         let is_library = self.metric(metric::MESSAGES_PER_COMMIT).is_some();
-        let shares_a_thread = is_library && self.plan.placement.place.is_none();
+        let shares_a_thread = is_library && self.scenario.placement.place.is_none();
         let busy = self.requests_in_stage(self.metric_value(metric::CPU_NS_PER_COMMIT)?)?.min(1.0);
         let in_protocol = self.requests_in_stage(self.metric_value(metric::RESPONSE_NS_P50)?)?;
         (shares_a_thread && busy >= SATURATED_UTILISATION && in_protocol >= 1.0).then_some(busy)

@@ -2,9 +2,9 @@
 
 use protocol_core::{Family, Operation};
 
-use crate::row::Row;
+use crate::results::ScenarioResult;
 
-impl Row {
+impl ScenarioResult {
     /// Returns the percentage of requests that were reads, or `None` if all were writes. Register protocols read by
     /// default.
     #[doc(hidden)]

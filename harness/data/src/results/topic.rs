@@ -1,8 +1,8 @@
-//! The topic of a plan's work, which determines its tables.
+//! The topic of a scenario's work, which determines its tables.
 
 use super::key::{Key, Part};
-use crate::row::Row;
-use crate::scenario::plan::{Event, EventKind, Work};
+use crate::results::ScenarioResult;
+use crate::scenario::{Event, EventKind, Work};
 
 /// The subject of a scenario's rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub enum Topic {
 }
 
 impl Topic {
-    /// Returns the topic of a plan's work.
+    /// Returns the topic of a scenario's work.
     pub fn of_work(work: &Work) -> Topic {
         match work {
             Work::Groups { .. } => Topic::Groups,
@@ -49,7 +49,7 @@ impl Topic {
 }
 
 /// Returns the numbers of groups for which a result has metrics, in ascending order.
-pub fn groups_in(row: &Row) -> Vec<u64> {
+pub fn groups_in(row: &ScenarioResult) -> Vec<u64> {
     let count = |key: &Key| if let Part::Groups(count) = *key.part() { Some(count) } else { None };
     let counts: std::collections::BTreeSet<u64> =
         row.metrics.iter().filter_map(|metric| count(&metric.key)).collect();

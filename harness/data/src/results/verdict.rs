@@ -6,7 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::{Outcome, Safety};
-use crate::row::Row;
+use crate::results::ScenarioResult;
 use crate::scenario::DiskTrouble;
 
 const REDIS_DOCS: &str = "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/";
@@ -83,13 +83,13 @@ pub struct Writes {
 }
 
 /// Returns the verdict for a row of this or an older version.
-pub fn verdict_of(row: &Row) -> Verdict {
+pub fn verdict_of(row: &ScenarioResult) -> Verdict {
     let safety = &row.safety;
     let writes = Writes {
         submitted: safety.submitted,
         acknowledged: safety.acknowledged,
         lost: safety.lost,
-        timeout: Duration::try_from_secs_f64(row.plan.timeout_ms / 1e3).unwrap_or_default(),
+        timeout: Duration::try_from_secs_f64(row.scenario.timeout_ms / 1e3).unwrap_or_default(),
     };
     let documented = ONE_NODE_GUARANTEES.contains(&row.promise.as_str()).then(|| {
         match product_name(&row.implementation) {
@@ -152,7 +152,7 @@ pub fn is_only_loss(safety: &Safety) -> bool {
 
 /// Returns whether writes were lost, all losses occurred under faults that allow them, and the check found nothing
 /// else.
-fn is_allowed_loss(row: &Row) -> bool {
+fn is_allowed_loss(row: &ScenarioResult) -> bool {
     let allowed = row.faults.iter().filter(|fault| allows_loss(&row.promise, &fault.fault));
     is_only_loss(&row.safety) && allowed.map(|fault| fault.lost).sum::<u64>() == row.safety.lost
 }
@@ -248,7 +248,7 @@ fn format_count(count: u64) -> String {
 }
 
 /// Returns the reason why a result cannot be compared or saved in a baseline, or `None` if it can.
-pub fn reason_not_to_compare(row: &Row) -> Option<String> {
+pub fn reason_not_to_compare(row: &ScenarioResult) -> Option<String> {
     if let Some(reason) = row.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
         return Some(format!("it was not measured: {reason}"));
     }
@@ -273,14 +273,14 @@ mod tests {
     use crate::results::{FaultResult, RegisterCheck};
 
     /// Returns a row with a loss as older versions stored it: unsafe, with a violation for each of these replicas.
-    fn row_with_loss(implementation: &str, fault: &str, replicas: &[u32]) -> Row {
-        let mut row = files::sample_run().rows.remove(0);
+    fn row_with_loss(implementation: &str, fault: &str, replicas: &[u32]) -> ScenarioResult {
+        let mut row = files::sample_run().results.remove(0);
         let violation = |id| format!("{fault}: replica {id}{LOSS_MARKER}command 1, 2, 3, 4, 5 and 543 more");
         row.implementation = implementation.into();
         if implementation.starts_with("redis 7") {
             row.promise = ONE_NODE_GUARANTEES[0].into();
         }
-        row.plan.timeout_ms = 20_000.0;
+        row.scenario.timeout_ms = 20_000.0;
         row.outcome = Outcome::Unsafe;
         row.faults = vec![FaultResult { lost: 548, ..FaultResult::empty(fault.into(), true) }];
         row.safety = Safety {
@@ -305,9 +305,12 @@ mod tests {
                  depends on the clients' time-out of 20 s)"
             )
         );
-        let new = Row { outcome: Outcome::Completed, ..row_with_loss("redis 7.0.15", "pause_leader", &[]) };
+        let new = ScenarioResult {
+            outcome: Outcome::Completed,
+            ..row_with_loss("redis 7.0.15", "pause_leader", &[])
+        };
         assert_eq!(verdict_of(&new), verdict_of(&old));
-        let valkey = Row { protocol: "redis-valkey".into(), ..old };
+        let valkey = ScenarioResult { protocol: "redis-valkey".into(), ..old };
         assert_eq!(verdict_of(&valkey).source(), Some(VALKEY_DOCS));
     }
 
@@ -350,7 +353,10 @@ mod tests {
 
     #[test]
     fn a_row_without_findings_is_kept_only_if_it_was_checked() {
-        let mut row = Row { outcome: Outcome::Completed, ..row_with_loss("redis 7.0.15", "cut_leader", &[]) };
+        let mut row = ScenarioResult {
+            outcome: Outcome::Completed,
+            ..row_with_loss("redis 7.0.15", "cut_leader", &[])
+        };
         row.safety.lost = 0;
         row.faults[0].lost = 0;
         assert_eq!(

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::plan::{Clock, EventLoad, Lifespan, Work};
 use super::topologies::Topologies;
+use super::{Clock, EventLoad, Lifespan, Work};
 use super::{
     CostsConfig, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, ScenarioError, Sweep, Target,
     TimingConfig,
 };
-use crate::plan::Plan;
+use crate::scenario::Scenario;
 
 use crate::escape::{escape_value, printable};
 use crate::topology::Topology;
@@ -38,7 +38,7 @@ impl Checker<'_> {
     pub(super) const MAX_VIRTUAL_REQUESTS: f64 = 1e7;
 
     /// Checks all values except the lists of events.
-    pub(super) fn check(&self, scenario: &Plan, work: &Work) -> Result<(), ScenarioError> {
+    pub(super) fn check(&self, scenario: &Scenario, work: &Work) -> Result<(), ScenarioError> {
         let whole = |value: usize| value as f64;
         let safe_name = !scenario.name.is_empty()
             && scenario.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');
@@ -174,7 +174,7 @@ impl Checker<'_> {
         Ok(())
     }
 
-    fn check_exact(&self, scenario: &Plan, plan: &ExactPlan) -> Result<(), ScenarioError> {
+    fn check_exact(&self, scenario: &Scenario, plan: &ExactPlan) -> Result<(), ScenarioError> {
         self.check_no_network(scenario)?;
         self.check_sizes(&plan.replicas, &plan.clients)?;
         self.check_range("measure.commits", plan.commits as f64, 1.0, 1e9, "1 to 1000000000")?;
@@ -206,7 +206,7 @@ impl Checker<'_> {
     }
 
     /// Limits the data that a simulation must hold at once. All other memory grows only with the work done.
-    fn check_memory(&self, scenario: &Plan, plan: &ExactPlan) -> Result<(), ScenarioError> {
+    fn check_memory(&self, scenario: &Scenario, plan: &ExactPlan) -> Result<(), ScenarioError> {
         let key = "measure.clients";
         let most = plan.clients.last().copied().unwrap_or(1);
         self.check_range(key, most as f64, 1.0, MAX_VIRTUAL_CLIENTS as f64, "1 to 100000 in virtual time")?;
@@ -222,8 +222,8 @@ impl Checker<'_> {
         self.require(at_once <= Self::MAX_VIRTUAL_REQUESTS, "measure.commits", plan.commits, allowed)
     }
 
-    fn check_no_network(&self, plan: &Plan) -> Result<(), ScenarioError> {
-        let untouched = plan.network == NetworkConfig::default();
+    fn check_no_network(&self, scenario: &Scenario) -> Result<(), ScenarioError> {
+        let untouched = scenario.network == NetworkConfig::default();
         let allowed = "no network, and no flag for one such as `--delay`: in virtual time the topology defines the links";
         self.require(untouched, "network", "given", allowed)
     }
@@ -258,14 +258,14 @@ impl Checker<'_> {
             .try_for_each(|&rate| self.check_range("measure.rates_per_s", rate, 1.0, 1e7, "1 to 10000000"))
     }
 
-    fn check_event_load(&self, plan: &Plan, load: &EventLoad) -> Result<(), ScenarioError> {
+    fn check_event_load(&self, scenario: &Scenario, load: &EventLoad) -> Result<(), ScenarioError> {
         let EventLoad { rate_per_s, before_s, for_s, after_s, repeats, .. } = *load;
         match load.clock {
             Clock::Real => {
                 self.check_range("measure.cycles", repeats as f64, 1.0, 100_000.0, "1 to 100000")?
             }
             Clock::Virtual { clients, .. } => {
-                self.check_no_network(plan)?;
+                self.check_no_network(scenario)?;
                 self.check_range("measure.clients", clients as f64, 1.0, 100_000.0, "1 to 100000")?;
                 self.check_range("measure.seeds", repeats as f64, 1.0, 100_000.0, "1 to 100000")?;
             }
@@ -338,7 +338,7 @@ impl Checker<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::Plans;
+    use crate::scenario::Scenarios;
 
     #[test]
     fn more_clients_than_counted_commits_are_refused_with_the_limit() {
@@ -346,7 +346,7 @@ mod tests {
             let text = format!(
                 "[[scenario]]\nname = \"h\"\n[scenario.measure]\nkind = \"exact\"\nclients = [64, {clients}]"
             );
-            Plans::parse("s.toml", &text).map(drop).map_err(|error| error.to_string())
+            Scenarios::parse("s.toml", &text).map(drop).map_err(|error| error.to_string())
         };
         assert_eq!(with(2_000), Ok(()));
         assert_eq!(
@@ -360,7 +360,7 @@ mod tests {
     fn scenarios_too_large_for_memory_are_refused_with_the_limit() {
         let refused = |before: &str, measure: &str| {
             let text = format!("[[scenario]]\nname = \"h\"\n{before}\n[scenario.measure]\n{measure}");
-            Plans::parse("s.toml", &text).map(drop).map_err(|error| error.to_string())
+            Scenarios::parse("s.toml", &text).map(drop).map_err(|error| error.to_string())
         };
         let many = |clients: usize| format!("kind = \"exact\"\ncommits = 1000000\nclients = [{clients}]");
         let fault = "[[scenario.measure.fault]]\nkind = \"pause\"\ntarget = \"leader\"\n";

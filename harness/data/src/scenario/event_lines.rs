@@ -5,8 +5,8 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Error, ValueDeserializer};
 
-use super::plan::{Event, SourceLine, Work};
-use crate::plan::Plan;
+use super::{Event, SourceLine, Work};
+use crate::scenario::Scenario;
 use crate::text::Lines;
 
 /// The lists `fault` and `event` of all scenarios of a file.
@@ -30,15 +30,15 @@ impl<'a> EventLines<'a> {
         lists.flatten().find_map(|event| Event::deserialize(ValueDeserializer::from(event.clone())).err())
     }
 
-    /// Stores line numbers in the timeline and the deployment of `plan`, which is the scenario with the given index.
-    pub(super) fn assign_lines(&self, scenario: usize, plan: &mut Plan) {
-        if let (Some(deployment), Some(table)) = (&mut plan.deployment, self.scenarios.get(scenario)) {
+    /// Stores line numbers in the timeline and the deployment of the scenario with the given index.
+    pub(super) fn assign_lines(&self, index: usize, scenario: &mut Scenario) {
+        if let (Some(deployment), Some(table)) = (&mut scenario.deployment, self.scenarios.get(index)) {
             let regions =
                 table.get_ref().get("deployment").and_then(|one| one.get_ref().get("client_regions"));
             deployment.line = SourceLine(regions.map(|written| self.lines.number_at(written.span().start)));
         }
-        let Work::Events { timeline, .. } = &mut plan.work else { return };
-        for (event, written) in timeline.iter_mut().zip(self.list(scenario, "event")) {
+        let Work::Events { timeline, .. } = &mut scenario.work else { return };
+        for (event, written) in timeline.iter_mut().zip(self.list(index, "event")) {
             event.line = SourceLine(Some(self.lines.number_at(written.span().start)));
         }
     }
@@ -53,14 +53,14 @@ impl<'a> EventLines<'a> {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::Plans;
+    use crate::scenario::Scenarios;
 
     const HEAD: &str =
         "[[scenario]]\nname = 'a'\nstorage = 'wal'\n[scenario.measure]\nkind = 'fault_tolerance'\n";
     const PAUSE: &str = "[[scenario.measure.event]]\nkind = 'pause'\ntarget = 'leader'\n";
 
     fn error_of(text: &str) -> String {
-        Plans::parse("s.toml", text).unwrap_err().to_string()
+        Scenarios::parse("s.toml", text).unwrap_err().to_string()
     }
 
     #[test]
@@ -117,6 +117,6 @@ mod tests {
             error.contains("line 6 ") && error.ends_with("; write `[[scenario.measure.event]]`"),
             "{error}"
         );
-        Plans::parse("s.toml", &format!("{HEAD}{PAUSE}")).unwrap();
+        Scenarios::parse("s.toml", &format!("{HEAD}{PAUSE}")).unwrap();
     }
 }

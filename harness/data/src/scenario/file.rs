@@ -1,4 +1,4 @@
-//! Reads scenario files, fills in line numbers and paths, and checks the resulting plans.
+//! Reads scenario files, fills in line numbers and paths, and checks the resulting scenarios.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,12 +7,12 @@ use std::sync::OnceLock;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::Placement;
 use super::event_lines::EventLines;
-use super::plan::Placement;
 use super::tables::ScenarioTable;
 use super::topologies::Topologies;
 use super::{Place, ScenarioError};
-use crate::plan::Plan;
+use crate::scenario::Scenario;
 use crate::{text, topology};
 
 /// The maximum number of generators. A higher number would be a mistake on one machine, and also exceeds any list of
@@ -49,43 +49,45 @@ struct ScenarioFile {
     scenario: Vec<ScenarioTable>,
 }
 
-/// The plans of a file.
+/// The scenarios of a file.
 #[derive(Clone, Debug)]
-pub struct Plans {
+pub struct Scenarios {
     /// The name of the file in error messages.
     pub source: String,
-    /// The plans, in the file's order. There is at least one.
-    pub all: Vec<Plan>,
+    /// The scenarios, in the file's order. There is at least one.
+    pub all: Vec<Scenario>,
     /// Pairs of a scenario's name and a hint on how to state explicitly the work that the file only implies.
     pub hints: Vec<(String, String)>,
 }
 
-impl Plans {
-    /// Returns the plans of a built-in profile.
-    pub fn of_profile(name: &str) -> Result<Plans, ScenarioError> {
+impl Scenarios {
+    /// Returns the scenarios of a built-in profile.
+    pub fn of_profile(name: &str) -> Result<Scenarios, ScenarioError> {
         let (_, text) = BUILT_IN
             .iter()
             .find(|(known, _)| *known == name)
             .ok_or_else(|| ScenarioError::UnknownProfile { name: name.into() })?;
-        Plans::parse(&format!("preset {name}"), text)
+        Scenarios::parse(&format!("preset {name}"), text)
     }
 
-    /// Reads the plans of a file. Paths in the file are relative to the file.
-    pub fn read(path: &Path) -> Result<Plans, ScenarioError> {
+    /// Reads the scenarios of a file. Paths in the file are relative to the file.
+    pub fn read(path: &Path) -> Result<Scenarios, ScenarioError> {
         let text =
             text::read(path).map_err(|source| ScenarioError::Unreadable { path: path.into(), source })?;
         parse_in(path.parent(), &path.display().to_string(), &text)
     }
 
     /// Parses and checks the text of a file. `file` is its name in error messages.
-    pub fn parse(file: &str, text: &str) -> Result<Plans, ScenarioError> {
+    pub fn parse(file: &str, text: &str) -> Result<Scenarios, ScenarioError> {
         parse_in(None, file, text)
     }
 
-    /// Returns the plan of the scenario with this name.
-    pub fn take(&self, name: &str) -> Result<Plan, ScenarioError> {
-        let plan = self.all.iter().find(|plan| plan.name == name);
-        plan.cloned().ok_or_else(|| unknown_scenario(name, self.all.iter().map(|plan| plan.name.as_str())))
+    /// Returns the scenario with this name.
+    pub fn take(&self, name: &str) -> Result<Scenario, ScenarioError> {
+        let scenario = self.all.iter().find(|scenario| scenario.name == name);
+        scenario
+            .cloned()
+            .ok_or_else(|| unknown_scenario(name, self.all.iter().map(|scenario| scenario.name.as_str())))
     }
 }
 
@@ -107,7 +109,7 @@ pub(super) fn offer_scenarios(name: &str, known: &str) -> String {
     }
 }
 
-fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, ScenarioError> {
+fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Scenarios, ScenarioError> {
     let refused = |reason| ScenarioError::Syntax { file: file.into(), reason };
     let lines = EventLines::parse(text);
     let ScenarioFile { scenario: tables, place, hosts, generators } =
@@ -123,38 +125,38 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
         return Err(refused("it has no scenario: add a `[[scenario]]` with a `name`".into()));
     }
     let placement = Placement { place, hosts, generators };
-    let mut plans = Plans { source: file.into(), all: Vec::new(), hints: Vec::new() };
+    let mut scenarios = Scenarios { source: file.into(), all: Vec::new(), hints: Vec::new() };
     let mut names = BTreeSet::new();
     let topologies = Topologies::default();
     for (index, table) in tables.into_iter().enumerate() {
-        let (mut plan, hint) = table.into_plan(placement.clone()).map_err(refused)?;
+        let (mut scenario, hint) = table.into_scenario(placement.clone()).map_err(refused)?;
         if let Some(folder) = folder {
             let beside = |reference: &mut String| *reference = topology::rebase_reference(folder, reference);
-            plan.work.topologies_mut().into_iter().for_each(beside);
+            scenario.work.topologies_mut().into_iter().for_each(beside);
         }
-        lines.assign_lines(index, &mut plan);
-        plan.check_with(file, &topologies)?;
-        let name = plan.name.clone();
+        lines.assign_lines(index, &mut scenario);
+        scenario.check_with(file, &topologies)?;
+        let name = scenario.name.clone();
         // Results, logs and baselines are keyed by name, so one of two scenarios with the same name would be lost.
         if !names.insert(name.clone()) {
             return Err(refused(format!("two scenarios are called `{name}`: rename one of them")));
         }
-        plans.hints.extend(hint.map(|hint| (name, hint)));
-        plans.all.push(plan);
+        scenarios.hints.extend(hint.map(|hint| (name, hint)));
+        scenarios.all.push(scenario);
     }
-    Ok(plans)
+    Ok(scenarios)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parse(file: &str, text: &str) -> Result<Vec<Plan>, ScenarioError> {
-        Ok(Plans::parse(file, text)?.all)
+    fn parse(file: &str, text: &str) -> Result<Vec<Scenario>, ScenarioError> {
+        Ok(Scenarios::parse(file, text)?.all)
     }
 
-    fn read(path: &Path) -> Result<Vec<Plan>, ScenarioError> {
-        Ok(Plans::read(path)?.all)
+    fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
+        Ok(Scenarios::read(path)?.all)
     }
 
     const MINIMAL_FILE: &str = "[[scenario]]\nname = \"a\"\n[[scenario.phase]]\nkind = \"steady\"\nduration_s = 1\nrate_per_s = 10\n";
@@ -162,7 +164,12 @@ mod tests {
     #[test]
     fn the_built_in_profiles_hold_the_same_scenarios() {
         let names = |profile_name| -> Vec<String> {
-            Plans::of_profile(profile_name).unwrap().all.into_iter().map(|scenario| scenario.name).collect()
+            Scenarios::of_profile(profile_name)
+                .unwrap()
+                .all
+                .into_iter()
+                .map(|scenario| scenario.name)
+                .collect()
         };
         assert_eq!(names("quick")[..3], ["low_load", "high_load", "stress"]);
         assert_eq!(names("quick"), names("full"));

@@ -258,7 +258,7 @@ pub(super) fn default_seeds() -> usize {
     5
 }
 
-/// One fault of a plan.
+/// One fault of a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FaultConfig {
@@ -268,13 +268,13 @@ pub struct FaultConfig {
     /// The affected replicas, chosen by their roles when the fault begins.
     #[serde(deserialize_with = "named_target")]
     pub target: FaultTarget,
-    /// The duration of the fault, which overrides the plan's.
+    /// The duration of the fault, which overrides the scenario's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_s: Option<f64>,
     /// The cluster size, which overrides the scenario's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<usize>,
-    /// The number of injections, which overrides the plan's.
+    /// The number of injections, which overrides the scenario's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cycles: Option<usize>,
     /// `loss`: the share of messages that are lost, in both directions.

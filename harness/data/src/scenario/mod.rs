@@ -2,17 +2,22 @@
 
 mod check;
 mod costs;
+mod definition;
+mod deployment;
 mod disk_trouble;
+mod episode;
+mod event;
 mod event_lines;
 pub(crate) mod file;
 pub(crate) mod measure;
+mod named;
 pub(crate) mod place;
-pub(crate) mod plan;
 mod procedure;
 mod ranges;
 pub(crate) mod stored;
 mod tables;
 mod topologies;
+mod work;
 
 use std::path::PathBuf;
 
@@ -23,16 +28,21 @@ use thiserror::Error;
 
 pub use consensus_bench_load::phase::{Arrivals, Phase, PhaseKind, Ramp};
 pub use costs::{CostsConfig, NamedCosts, WorkCosts};
+pub use definition::{Placement, Scenario};
+pub use deployment::{CardRate, Deployment};
 pub use disk_trouble::DiskTrouble;
-pub use file::{MOST_GENERATORS, unknown_scenario, use_profile, usual_profile};
+pub use episode::{Clock, Episode, EventLoad, TIMELINE};
+pub use event::{Event, EventKind, ExclusiveFault, SourceLine, all_links, nanos};
+pub use file::{MOST_GENERATORS, Scenarios, unknown_scenario, use_profile, usual_profile};
 pub use measure::{
     ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks, KneeSearch, Sweep, Target,
     VirtualFaultPlan, no_more_keys,
 };
+pub use named::Named;
 pub use place::Place;
-pub use plan::Placement;
 pub use procedure::Procedure;
 pub use stored::series::{PlannedFault, Series};
+pub use work::{Lifespan, Work, disk_faults, joining_events, member_changes};
 
 /// The default seed of a scenario.
 pub const USUAL_SEED: u64 = 1;

@@ -1,13 +1,13 @@
-//! Range checks for the values that a plan adds to its scenario: events, groups, reads and the deployment.
+//! Range checks for events, groups, reads and the deployment.
 
 use std::collections::BTreeSet;
 
 use super::check::Checker;
-use super::plan::{Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Work};
 use super::topologies::Topologies;
+use super::{Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Work};
 use super::{FaultKind, FaultTarget, Procedure, ScenarioError, StorageConfig};
 use crate::escape::escape_value;
-use crate::plan::Plan;
+use crate::scenario::Scenario;
 
 /// The maximum number of requests in one real-time episode. The completion of each request is stored in 24 bytes.
 const MAX_TRACED_REQUESTS: f64 = 2e8;
@@ -16,13 +16,13 @@ const MAX_EVENTS: usize = 1_000;
 
 type CheckResult = Result<(), ScenarioError>;
 
-impl Plan {
-    /// Checks every value against its range. `source` is the name of the plan's origin in error messages.
+impl Scenario {
+    /// Checks every value against its range. `source` is the name of the scenario's origin in error messages.
     pub fn check(&self, source: &str) -> Result<(), ScenarioError> {
         self.check_with(source, &Topologies::default())
     }
 
-    /// Checks the plan like [`Plan::check`], with the topologies that earlier plans have read.
+    /// Checks the scenario like [`Scenario::check`], with the topologies that earlier scenarios have read.
     pub(super) fn check_with(&self, source: &str, topologies: &Topologies) -> CheckResult {
         let scenario = self;
         let name = escape_value(&self.name);
@@ -96,7 +96,7 @@ fn check_groups(checker: &Checker, counts: &[u64]) -> CheckResult {
 
 struct EventChecker<'a> {
     checker: &'a Checker<'a>,
-    scenario: &'a Plan,
+    scenario: &'a Scenario,
     load: EventLoad,
 }
 

@@ -1,4 +1,4 @@
-//! The TOML tables of a scenario file, and their conversion to a plan.
+//! The TOML tables of a scenario file, and their conversion to a scenario.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -7,18 +7,18 @@ use super::measure::{
     default_after, default_before, default_cycles, default_fault_rate, default_for, default_seeds,
     default_topology, default_virtual_clients, default_virtual_fault_rate, no_more_keys,
 };
-use super::plan::{
-    Clock, Deployment, Event, EventLoad, Placement, Work, disk_faults, joining_events, member_changes,
-};
 use super::stored::measure::without_redundant_keys;
 use super::stored::series::implied_series_hint;
 use super::{
     Arrivals, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, StorageConfig, Sweep, Target, TimingConfig,
 };
+use super::{
+    Clock, Deployment, Event, EventLoad, Placement, Work, disk_faults, joining_events, member_changes,
+};
 use crate::escape::{escape_value, read_printable};
-use crate::plan::Plan;
+use crate::scenario::Scenario;
 
-/// `[[scenario]]`. [`Plan`] explains the keys and has their defaults.
+/// `[[scenario]]`. [`Scenario`] explains the keys and has their defaults.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ScenarioTable {
@@ -63,8 +63,8 @@ enum MeasureTable {
     Members(EventsTable),
     Joining(EventsTable),
     Groups(GroupsTable),
-    LongLife(super::plan::Lifespan),
-    FixedWork(super::plan::Lifespan),
+    LongLife(super::Lifespan),
+    FixedWork(super::Lifespan),
     Exact(ExactPlan),
     VirtualFaultTolerance(EventsTable),
     VirtualDisks(EventsTable),
@@ -107,16 +107,16 @@ enum BuiltInEvents {
 }
 
 impl ScenarioTable {
-    /// Returns the plan, with a hint if its work was inferred by the rules of released versions. An error is one line
+    /// Returns the scenario, with a hint if its work was inferred from its name or from an empty list. An error is one line
     /// without the file's name.
-    pub(super) fn into_plan(self, placement: Placement) -> Result<(Plan, Option<String>), String> {
+    pub(super) fn into_scenario(self, placement: Placement) -> Result<(Scenario, Option<String>), String> {
         let lists_sizes = matches!(self.measure, MeasureTable::Joining(_) | MeasureTable::VirtualJoining(_));
         let work = self
             .measure
             .into_work()
             .map_err(|reason| format!("scenario `{}`: {reason}", escape_value(&self.name)))?;
-        let usual = Plan::named(&self.name);
-        let mut plan = Plan {
+        let usual = Scenario::named(&self.name);
+        let mut scenario = Scenario {
             about: if self.about.is_empty() { work.description() } else { self.about },
             replicas: self.replicas.unwrap_or(usual.replicas),
             payload_bytes: self.payload_bytes.unwrap_or(usual.payload_bytes),
@@ -137,10 +137,10 @@ impl ScenarioTable {
             placement,
             ..usual
         };
-        plan.phases.iter_mut().for_each(Phase::settle_duration);
+        scenario.phases.iter_mut().for_each(Phase::settle_duration);
         // A scenario that lists neither events nor groups may imply them.
-        let hint = implied_series_hint(&plan).filter(|_| !lists_sizes);
-        Ok((if hint.is_some() { plan.with_implied_work() } else { plan }, hint))
+        let hint = implied_series_hint(&scenario).filter(|_| !lists_sizes);
+        Ok((if hint.is_some() { scenario.with_implied_work() } else { scenario }, hint))
     }
 }
 
@@ -245,15 +245,15 @@ impl EventsTable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Plans;
+    use crate::scenario::Scenarios;
 
-    fn plans(name: &str, measure: &str) -> Result<Plans, String> {
+    fn scenarios(name: &str, measure: &str) -> Result<Scenarios, String> {
         let text = format!("[[scenario]]\nname = '{name}'\nstorage = 'wal'\nmeasure = {{ {measure} }}");
-        Plans::parse("s.toml", &text).map_err(|error| error.to_string())
+        Scenarios::parse("s.toml", &text).map_err(|error| error.to_string())
     }
 
-    fn events(plans: &Plans) -> Vec<Event> {
-        plans.all[0].work.events().copied().collect()
+    fn events(scenarios: &Scenarios) -> Vec<Event> {
+        scenarios.all[0].work.events().copied().collect()
     }
 
     #[test]
@@ -263,10 +263,10 @@ mod tests {
             ("joining_1gb", "kind = 'members'", member_changes()),
             ("joining_7mb", "kind = 'virtual_joining', state_mb = [5]", joining_events(&[5])),
         ] {
-            let plans = plans(name, measure).unwrap();
-            assert_eq!((events(&plans), plans.hints.len()), (expected, 0), "{name}");
+            let scenarios = scenarios(name, measure).unwrap();
+            assert_eq!((events(&scenarios), scenarios.hints.len()), (expected, 0), "{name}");
         }
-        let groups = plans("groups_500", "kind = 'groups', groups = [2, 3]").unwrap();
+        let groups = scenarios("groups_500", "kind = 'groups', groups = [2, 3]").unwrap();
         assert_eq!((&groups.all[0].work, groups.hints.len()), (&Work::Groups { counts: vec![2, 3] }, 0));
     }
 
@@ -280,12 +280,14 @@ mod tests {
                 "`kind = \"virtual_joining\", state_mb = [10, 100]`",
             ),
         ] {
-            let plans = plans(name, "kind = 'virtual_fault_tolerance'").unwrap();
-            assert_eq!(events(&plans), expected);
-            assert!(plans.hints[0].1.contains(keys), "{:?}", plans.hints);
+            let scenarios = scenarios(name, "kind = 'virtual_fault_tolerance'").unwrap();
+            assert_eq!(events(&scenarios), expected);
+            assert!(scenarios.hints[0].1.contains(keys), "{:?}", scenarios.hints);
         }
         assert!(
-            ["quick", "full", "servers"].iter().all(|name| Plans::of_profile(name).unwrap().hints.is_empty())
+            ["quick", "full", "servers"]
+                .iter()
+                .all(|name| Scenarios::of_profile(name).unwrap().hints.is_empty())
         );
     }
 
@@ -321,10 +323,10 @@ mod tests {
             ("kind = 'joining', state_mb = []".into(), "events = 0; expected 1 to 1000"),
             ("kind = 'groups', groups = []".into(), "ascending numbers from 1"),
         ] {
-            let error = plans("a", &measure).unwrap_err();
+            let error = scenarios("a", &measure).unwrap_err();
             assert!(error.contains(expected) && error.lines().count() == 1, "{error}");
         }
-        let empty = Plans::parse("s.toml", "scenario = []").unwrap_err().to_string();
+        let empty = Scenarios::parse("s.toml", "scenario = []").unwrap_err().to_string();
         assert!(empty.contains("it has no scenario"), "{empty}");
     }
 }

@@ -4,25 +4,24 @@
 use std::collections::BTreeMap;
 
 use crate::metric;
-use crate::results::topic::groups_in;
-use crate::row::Row;
-use crate::scenario::FaultTarget;
-use crate::scenario::plan::{Event, EventKind, Lifespan, Work};
+use crate::results::ScenarioResult;
+use crate::results::groups_in;
+use crate::scenario::{Event, EventKind, FaultTarget, Lifespan, Work};
 
 const TARGETS: [FaultTarget; 4] =
     [FaultTarget::Leader, FaultTarget::Follower, FaultTarget::Minority, FaultTarget::Majority];
 
 /// Returns the scenario's work, unless the result shows that something else ran. The events of a timeline can't be
 /// recovered.
-pub(super) fn reconstruct_work(row: &Row) -> Work {
-    match row.plan.work.clone() {
+pub(super) fn reconstruct_work(row: &ScenarioResult) -> Work {
+    match row.scenario.work.clone() {
         Work::Resources if row.metric(metric::LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
         Work::Resources if row.metric(metric::FIXED_COMMANDS).is_some() => {
             let commands = row.metric(metric::FIXED_COMMANDS).map(|done| done.value as u64);
             Work::FixedWork(Lifespan { commands, ..Lifespan::default() })
         }
         Work::Resources if row.metric(metric::TOTAL_MESSAGES).is_some() => Work::Path,
-        Work::Resources if row.plan.phases.is_empty() => Work::Groups { counts: groups_in(row) },
+        Work::Resources if row.scenario.phases.is_empty() => Work::Groups { counts: groups_in(row) },
         Work::Events { load, faults: listed, .. } => {
             // Among events with the same name, the first one is kept.
             let by_name: BTreeMap<_, _> = listed.iter().rev().map(|event| (event.name(), *event)).collect();
@@ -50,15 +49,15 @@ fn event_from_name(name: &str) -> Option<Event> {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::{TIMELINE, Topic};
-    use crate::results::FaultResult;
-    use crate::row::Row;
+    use crate::results::Topic;
+    use crate::results::{FaultResult, ScenarioResult};
+    use crate::scenario::TIMELINE;
     use crate::task::tests::{CRASH, row};
 
-    fn without_plan(keys: &str) -> (Row, Row) {
+    fn without_plan(keys: &str) -> (ScenarioResult, ScenarioResult) {
         let mut planned = row(keys);
         planned.faults =
-            planned.plan.episodes().into_iter().map(|one| FaultResult::empty(one.name, true)).collect();
+            planned.scenario.episodes().into_iter().map(|one| FaultResult::empty(one.name, true)).collect();
         (crate::task::tests::without_plan(&planned), planned)
     }
 
@@ -74,7 +73,7 @@ mod tests {
             ),
         ] {
             let (bare, planned) = without_plan(&format!("fault = [{faults}]"));
-            assert_eq!((&bare.plan.work, bare.topic()), (&planned.plan.work, topic));
+            assert_eq!((&bare.scenario.work, bare.topic()), (&planned.scenario.work, topic));
         }
         let (bare, _) = without_plan(&format!("event = [{CRASH}]"));
         assert_eq!((bare.faults[0].fault.as_str(), bare.topic()), (TIMELINE, Topic::Events));

@@ -201,7 +201,7 @@ mod tests {
         let stored = files::read_results(&top.join("harness/tests/it/report-run/results.json")).unwrap();
         let oldest = files::sample_run();
         let mut names = BTreeSet::new();
-        for result in stored.rows.iter().chain(&oldest.rows) {
+        for result in stored.results.iter().chain(&oldest.results) {
             let phases = result.phases.iter().flat_map(|phase| &phase.metrics);
             let faults = result.faults.iter().flat_map(|fault| &fault.metrics);
             let cells = result.exact.iter().flat_map(|exact| &exact.cells).flat_map(|cell| &cell.metrics);
@@ -211,7 +211,7 @@ mod tests {
         }
         let counts = ExactValues::read(&top.join("baselines/exact.json")).unwrap();
         names.extend(counts.metrics().map(|(_, name)| name.to_string()));
-        names.extend(include_str!("../../released-counts.txt").lines().map(String::from));
+        names.extend(include_str!("../../stored-counts.txt").lines().map(String::from));
         assert!(names.len() > 1_000, "{}", names.len());
         for name in names {
             let key = Key::parse(&name);
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_those_of_released_versions() {
+    fn names_are_those_that_stored_results_have() {
         let cell = Part::Cell { place: "lan".into(), replicas: 3, load: LoadKind::Closed { clients: 1 } };
         let outage = metric::UNAVAILABILITY_NS.at(Part::Episode("crash_leader".into()));
         let p99 = metric::RESPONSE_NS_P99;

@@ -1,14 +1,15 @@
-//! The forms that plans, rows and runs have in files, and the conversions to and from them.
+//! The forms that scenarios, rows and runs have in files, and the conversions to and from them.
 //!
-//! The formats are released, so their parts can't change. A results file keeps the `scenario` and the `results` of its
+//! Users keep these files, so their parts can't change. A results file keeps the `scenario` and the `results` of its
 //! first version, and has tables beside them for everything that these can't represent. Files without those tables are
-//! read by the rules of the versions that wrote them.
+//! read by the rules of the versions that wrote them, in `upgrade`.
 
 mod episodes;
 pub(crate) mod failure;
 mod metric_names;
 mod plans;
 mod results;
+mod upgrade;
 mod work;
 
 pub use crate::scenario::stored::measure::Measure;

@@ -8,10 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::work::StoredWork;
 use crate::files::{FileError, RESULTS_DOCUMENT};
-use crate::results::{Knob, Metric, Qualified};
-use crate::row::{Features, Record, Refused, Row, Run};
+use crate::results::{Features, Knob, Metric, Qualified, Record, Refused, RunResults, ScenarioResult};
 
-/// The parts of a run's plans and records that its results cannot represent.
+/// The parts of a run's scenarios and records that its results cannot represent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RunPlans {
     /// The work of each row, keyed by scenario and row name. In older files it is missing and follows from the
@@ -45,11 +44,11 @@ impl RunPlans {
     }
 
     /// Returns the tables for the rows of these runs.
-    pub fn of_runs<'a>(runs: impl IntoIterator<Item = &'a Run>) -> RunPlans {
+    pub fn of_runs<'a>(runs: impl IntoIterator<Item = &'a RunResults>) -> RunPlans {
         let mut plans = RunPlans::default();
         for run in runs {
             plans.refused.extend(run.refused.iter().cloned());
-            for row in &run.rows {
+            for row in &run.results {
                 plans.enter(row);
                 plans.enter_numbers(row);
             }
@@ -58,8 +57,8 @@ impl RunPlans {
     }
 
     /// Stores a row's work, its record, the kind of its failure and its program's features.
-    pub fn enter(&mut self, row: &Row) {
-        self.plans.insert(row_key(row), StoredWork::from(&row.plan));
+    pub fn enter(&mut self, row: &ScenarioResult) {
+        self.plans.insert(row_key(row), StoredWork::from(&row.scenario));
         if !row.record.is_empty() {
             self.records.insert(row_key(row), row.record.clone());
         }
@@ -67,7 +66,7 @@ impl RunPlans {
         self.served_nothing.extend(row.served_nothing.then(|| row_key(row)));
     }
 
-    fn enter_numbers(&mut self, row: &Row) {
+    fn enter_numbers(&mut self, row: &ScenarioResult) {
         let number_of = row.classifier();
         let qualified = |metric: &Metric| Some((metric.key.to_string(), Qualified::of(number_of(metric))?));
         let numbers: BTreeMap<_, _> = row.metrics.iter().filter_map(qualified).collect();
@@ -78,10 +77,10 @@ impl RunPlans {
     }
 
     /// Completes a row that was read from the same file.
-    pub fn restore(&self, row: &mut Row) {
+    pub fn restore(&self, row: &mut ScenarioResult) {
         let key = row_key(row);
         if let Some(work) = self.plans.get(&key) {
-            work.restore(&mut row.plan);
+            work.restore(&mut row.scenario);
         }
         row.record = self.records.get(&key).cloned().unwrap_or_default();
         row.served_nothing |= self.served_nothing.contains(&key);
@@ -90,6 +89,6 @@ impl RunPlans {
     }
 }
 
-fn row_key(row: &Row) -> String {
-    format!("{} {}", row.plan.name, row.row_name())
+fn row_key(row: &ScenarioResult) -> String {
+    format!("{} {}", row.scenario.name, row.row_name())
 }

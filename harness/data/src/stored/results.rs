@@ -1,4 +1,4 @@
-//! Serializes plans, rows and runs.
+//! Serializes scenarios, rows and runs.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -6,13 +6,9 @@ use std::path::Path;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::episodes::reconstruct_work;
-use super::failure::served_nothing;
 use super::plans::RunPlans;
-use crate::plan::{Placement, Plan};
-use crate::results::{Analysis, Manifest};
-use crate::row::{Build, Row, Run};
-use crate::scenario::Place;
+use crate::results::{Analysis, Build, Manifest, RunResults, ScenarioResult};
+use crate::scenario::{Placement, Scenario};
 
 /// One run: one manifest, and a result for every pair of protocol and scenario.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -29,7 +25,7 @@ pub struct ResultsFile<'a> {
     /// The information needed to repeat the run.
     manifest: Cow<'a, Manifest>,
     /// One result per protocol and scenario, in the order in which they ran.
-    results: Cow<'a, [Row]>,
+    results: Cow<'a, [ScenarioResult]>,
     /// The comparison of the protocols; none until the run ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     analysis: Option<Cow<'a, Analysis>>,
@@ -40,7 +36,7 @@ pub struct ResultsFile<'a> {
     plans: RunPlans,
 }
 
-impl Serialize for Run {
+impl Serialize for RunResults {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let file = ResultsFile {
             schema_version: self.schema_version,
@@ -48,7 +44,7 @@ impl Serialize for Run {
             started_unix_s: self.started_unix_s,
             complete: self.complete,
             manifest: Cow::Borrowed(&self.manifest),
-            results: Cow::Borrowed(&self.rows),
+            results: Cow::Borrowed(&self.results),
             analysis: self.analysis.as_ref().map(Cow::Borrowed),
             build: self.build.clone(),
             plans: RunPlans::of_runs([self]),
@@ -57,79 +53,70 @@ impl Serialize for Run {
     }
 }
 
-impl<'de> Deserialize<'de> for Run {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Run, D::Error> {
+impl<'de> Deserialize<'de> for RunResults {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RunResults, D::Error> {
         let file = ResultsFile::deserialize(deserializer)?;
         let mut rows = file.results.into_owned();
         rows.iter_mut().for_each(|row| file.plans.restore(row));
-        Ok(Run {
+        let run = RunResults {
             schema_version: file.schema_version,
             run_id: file.run_id,
             started_unix_s: file.started_unix_s,
             complete: file.complete,
             manifest: file.manifest.into_owned(),
-            rows,
+            results: rows,
             analysis: file.analysis.map(Cow::into_owned),
             refused: file.plans.refused,
             build: file.build,
-        })
+        };
+        Ok(run.upgraded())
     }
 }
 
-// With `remote = "Self"`, serde derives inherent functions for rows and plans. The traits call these, and complete what
+// With `remote = "Self"`, serde derives inherent functions for rows and scenarios. The traits call these, and complete what
 // was read.
 
-impl Serialize for Row {
+impl Serialize for ScenarioResult {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Row::serialize(self, serializer)
+        ScenarioResult::serialize(self, serializer)
     }
 }
 
-impl<'de> Deserialize<'de> for Row {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Row, D::Error> {
-        Row::deserialize(deserializer).map(Row::with_inferred_fields)
+impl<'de> Deserialize<'de> for ScenarioResult {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<ScenarioResult, D::Error> {
+        ScenarioResult::deserialize(deserializer).map(ScenarioResult::upgraded)
     }
 }
 
-impl Serialize for Plan {
+impl Serialize for Scenario {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Plan::serialize(self, serializer)
+        Scenario::serialize(self, serializer)
     }
 }
 
-impl<'de> Deserialize<'de> for Plan {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Plan, D::Error> {
-        Plan::deserialize(deserializer).map(Plan::with_implied_work)
+impl<'de> Deserialize<'de> for Scenario {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Scenario, D::Error> {
+        Scenario::deserialize(deserializer).map(Scenario::with_implied_work)
     }
 }
 
-impl Row {
-    /// Infers the place, the work and the kind of failure, which a stored result does not state.
-    pub fn with_inferred_fields(mut self) -> Row {
-        self.plan.placement.place = Place::in_name(&self.protocol);
-        self.served_nothing = served_nothing(&self.outcome);
-        self.plan.work = reconstruct_work(&self);
-        self
-    }
-}
-
-impl Plan {
-    /// Returns the plan as it would be read back from its `scenario` in a file.
-    pub fn as_stored(&self) -> Plan {
+impl Scenario {
+    /// Returns the scenario as it would be read back from a file without the table `plans`.
+    pub fn as_stored(&self) -> Scenario {
         let work = self.work.as_stored();
         let placement = Placement::default();
-        Plan { work, read_percent: None, deployment: None, placement, ..self.clone() }.with_implied_work()
+        Scenario { work, read_percent: None, deployment: None, placement, ..self.clone() }.with_implied_work()
     }
 
-    /// Returns the [stored](Plan::as_stored) plan without the details that do not affect the measurement: its
+    /// Returns the [stored](Scenario::as_stored) scenario without the details that do not affect the measurement: its
     /// description, and the folders of topology files.
-    pub fn as_measured(&self) -> Plan {
-        let mut plan = Plan { about: String::new(), ..self.as_stored() };
-        for reference in plan.work.topologies_mut() {
+    pub fn as_measured(&self) -> Scenario {
+        let mut scenario = Scenario { about: String::new(), ..self.as_stored() };
+        for reference in scenario.work.topologies_mut() {
             if let Some(name) = Path::new(reference.as_str()).file_name() {
                 *reference = name.to_string_lossy().into_owned();
             }
         }
-        plan
+        scenario
     }
 }

@@ -3,8 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::plan::Plan;
-use crate::scenario::plan::{Deployment, Event, Lifespan, Work};
+use crate::scenario::{Deployment, Event, Lifespan, Scenario, Work};
 
 /// The work that is run on a cluster, as stored in a results file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -46,10 +45,10 @@ pub enum StoredWork {
     },
 }
 
-impl From<&Plan> for StoredWork {
-    fn from(plan: &Plan) -> StoredWork {
-        let deployment = plan.deployment.clone();
-        match plan.work.clone() {
+impl From<&Scenario> for StoredWork {
+    fn from(scenario: &Scenario) -> StoredWork {
+        let deployment = scenario.deployment.clone();
+        match scenario.work.clone() {
             Work::Groups { counts } => StoredWork::Groups { counts },
             Work::Path => StoredWork::Path,
             Work::LongLife(span) => StoredWork::LongLife { span },
@@ -61,22 +60,23 @@ impl From<&Plan> for StoredWork {
 }
 
 impl StoredWork {
-    /// Returns the work of a plan, if its stored scenario alone does not describe it.
-    pub fn beyond_scenario(plan: &Plan) -> Option<StoredWork> {
-        (plan.work != plan.as_stored().work || plan.deployment.is_some()).then(|| StoredWork::from(plan))
+    /// Returns the work of a scenario, if its stored form alone does not describe it.
+    pub fn beyond_scenario(scenario: &Scenario) -> Option<StoredWork> {
+        (scenario.work != scenario.as_stored().work || scenario.deployment.is_some())
+            .then(|| StoredWork::from(scenario))
     }
 
-    /// Completes a plan that was read from the scenario beside this work. Returns `false`, and leaves the plan's work
+    /// Completes the scenario that was read beside this work. Returns `false`, and leaves the scenario's work
     /// unchanged, if the two contradict each other.
-    pub fn restore(&self, plan: &mut Plan) -> bool {
+    pub fn restore(&self, scenario: &mut Scenario) -> bool {
         if let StoredWork::Loads { deployment } | StoredWork::Events { deployment, .. } = self {
-            plan.deployment.clone_from(deployment);
+            scenario.deployment.clone_from(deployment);
         }
         let is_resources = matches!(
-            plan.work,
+            scenario.work,
             Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) | Work::Path
         );
-        plan.work = match (self.clone(), plan.work.clone()) {
+        scenario.work = match (self.clone(), scenario.work.clone()) {
             (StoredWork::Events { faults, timeline, .. }, Work::Events { load, .. }) => {
                 Work::Events { load, faults, timeline }
             }

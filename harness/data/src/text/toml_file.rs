@@ -472,7 +472,7 @@ mod tests {
     #[test]
     fn a_tagged_table_gets_the_line_of_its_key_and_the_hint_that_fits() {
         let error = |text: &str| {
-            crate::plan::Plans::parse("a", &format!("[[scenario]]\nname = 'a'\n{text}"))
+            crate::scenario::Scenarios::parse("a", &format!("[[scenario]]\nname = 'a'\n{text}"))
                 .unwrap_err()
                 .to_string()
         };

@@ -9,7 +9,6 @@ use consensus_bench_run::workloads::{Costs, PLAIN_SEED, WorkloadOutcome};
 use super::runs::{Run, Runs};
 use crate::observer::{CountedRuns, Division};
 use crate::pairing::{CompareOptions, Pairing};
-use crate::policy::instructions_rule;
 use crate::report::{Finding, FindingVerdict, LibraryChange, Tier, TierReport, empty_report};
 use crate::seeds::SeededRow;
 
@@ -48,7 +47,7 @@ impl<'a> CountedRow<'a> {
             surveyed,
             policy,
         );
-        let rule = instructions_rule(policy, &seeded.name, surveyed.behaves_alike());
+        let rule = policy.instructions_rule(&seeded.name, surveyed.behaves_alike());
         let rule =
             CountRule { tolerance: rule.tolerance.max(options.overrides.tolerance.unwrap_or(0.0)), ..rule };
         let judged = empty_report(Tier::Instructions);

@@ -45,45 +45,47 @@ impl Policy {
     }
 }
 
-/// Returns whether a policy states neither a tolerance nor an effect for a metric.
-pub(crate) fn has_default_ruling(policy: &Policy, tier: Tier, row: &str, metric: &str) -> bool {
-    !policy.states_tolerance(tier, row, metric)
-        && !policy.rules.iter().any(|rule| rule.effect.is_some() && rule.matches(tier, row, metric))
-        && policy.of_base.as_ref().is_none_or(|base| has_default_ruling(base, tier, row, metric))
-}
-
-/// Returns the rule for a count that is compared with the base's.
-pub fn count_rule(policy: &Policy, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
-    let slack =
-        SLACK.iter().find(|(key, _)| key.name() == metric && !policy.states_tolerance(tier, row, metric));
-    let tolerance = policy.ruling(tier, row, metric).tolerance;
-    let times = match CodePath::named(split_row(row).0) {
-        Some(path) if metric == metric::HELD_HEAP_BYTES.name() => path.replicas(),
-        Some(path) if metric == metric::TOTAL_ALLOCATIONS.name() => path.fault_seconds().unwrap_or(1),
-        _ => 1,
-    };
-    CountRule { better, tolerance, slack: slack.map_or(0.0, |(_, slack)| times as f64 * slack) }
-}
-
-/// Returns the rule for the instructions of a workload. If the sides behave differently, the instructions follow the
-/// other counts, and so have their tolerance.
-pub fn instructions_rule(policy: &Policy, row: &str, behave_alike: bool) -> CountRule {
-    let metric = metric::TOTAL_INSTRUCTIONS.name();
-    let rule = count_rule(policy, Tier::Instructions, row, metric, Better::Lower);
-    match behave_alike || policy.states_tolerance(Tier::Instructions, row, metric) {
-        true => rule,
-        false => CountRule { tolerance: COUNT_TOLERANCE, ..rule },
+impl Policy {
+    /// Returns whether a policy states neither a tolerance nor an effect for a metric.
+    pub(crate) fn has_default_ruling(&self, tier: Tier, row: &str, metric: &str) -> bool {
+        !self.states_tolerance(tier, row, metric)
+            && !self.rules.iter().any(|rule| rule.effect.is_some() && rule.matches(tier, row, metric))
+            && self.of_base.as_ref().is_none_or(|base| base.has_default_ruling(tier, row, metric))
     }
-}
 
-/// Returns the rule for a count that is compared with a committed one. Only those that depend on the compiler may
-/// differ by default.
-pub fn record_rule(policy: &Policy, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
-    let may_differ = tier != Tier::Exact
-        || metric == metric::HELD_HEAP_BYTES.name()
-        || policy.states_tolerance(tier, row, metric);
-    let tolerance = if may_differ { policy.ruling(tier, row, metric).tolerance } else { 0.0 };
-    CountRule { better, tolerance, slack: 0.0 }
+    /// Returns the rule for a count that is compared with the base's.
+    pub fn count_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
+        let slack =
+            SLACK.iter().find(|(key, _)| key.name() == metric && !self.states_tolerance(tier, row, metric));
+        let tolerance = self.ruling(tier, row, metric).tolerance;
+        let times = match CodePath::named(split_row(row).0) {
+            Some(path) if metric == metric::HELD_HEAP_BYTES.name() => path.replicas(),
+            Some(path) if metric == metric::TOTAL_ALLOCATIONS.name() => path.fault_seconds().unwrap_or(1),
+            _ => 1,
+        };
+        CountRule { better, tolerance, slack: slack.map_or(0.0, |(_, slack)| times as f64 * slack) }
+    }
+
+    /// Returns the rule for the instructions of a workload. If the sides behave differently, the instructions follow the
+    /// other counts, and so have their tolerance.
+    pub fn instructions_rule(&self, row: &str, behave_alike: bool) -> CountRule {
+        let metric = metric::TOTAL_INSTRUCTIONS.name();
+        let rule = self.count_rule(Tier::Instructions, row, metric, Better::Lower);
+        match behave_alike || self.states_tolerance(Tier::Instructions, row, metric) {
+            true => rule,
+            false => CountRule { tolerance: COUNT_TOLERANCE, ..rule },
+        }
+    }
+
+    /// Returns the rule for a count that is compared with a committed one. Only those that depend on the compiler may
+    /// differ by default.
+    pub fn record_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
+        let may_differ = tier != Tier::Exact
+            || metric == metric::HELD_HEAP_BYTES.name()
+            || self.states_tolerance(tier, row, metric);
+        let tolerance = if may_differ { self.ruling(tier, row, metric).tolerance } else { 0.0 };
+        CountRule { better, tolerance, slack: 0.0 }
+    }
 }
 
 #[cfg(test)]
@@ -94,27 +96,27 @@ mod tests {
     /// instructions of sides that behave differently.
     fn limits(text: &str) -> [f64; 4] {
         let policy = Policy::parse("p".as_ref(), text).unwrap();
-        let [of_base, of_record] = [count_rule, record_rule]
+        let [of_base, of_record] = [Policy::count_rule, Policy::record_rule]
             .map(|rule| rule(&policy, Tier::Exact, "idle/a", "total_allocations", Better::Lower));
         [
             of_base.tolerance,
             of_record.tolerance,
             of_base.slack,
-            instructions_rule(&policy, "idle/a", false).tolerance,
+            policy.instructions_rule("idle/a", false).tolerance,
         ]
     }
 
     #[test]
     fn the_slack_of_allocations_is_for_each_second_of_a_long_fault() {
         let policy = Policy::shipped().unwrap();
-        let slack = |row| count_rule(&policy, Tier::Exact, row, "total_allocations", Better::Lower).slack;
+        let slack = |row| policy.count_rule(Tier::Exact, row, "total_allocations", Better::Lower).slack;
         assert_eq!(["long_outage/a", "long_log/a", "election/a"].map(slack), [16.0 * 64.0, 64.0, 64.0]);
     }
 
     #[test]
     fn the_slack_of_the_heap_is_for_each_replica() {
         let policy = Policy::shipped().unwrap();
-        let rule = |metric| count_rule(&policy, Tier::Exact, "large_cluster/a", metric, Better::Lower);
+        let rule = |metric| policy.count_rule(Tier::Exact, "large_cluster/a", metric, Better::Lower);
         assert_eq!(
             ["held_heap_bytes", "total_messages"].map(|metric| rule(metric).slack),
             [64.0 * 4_096.0, 4.0]

@@ -3,26 +3,28 @@
 use super::{Policy, PolicyRule, matches_pattern};
 use crate::report::Tier;
 
-/// Returns a note on the default rules for these tiers that the policy's own rules replace with nothing, if there are any.
-pub fn note_on_dropped_rules(policy: &Policy, tiers: &[Tier]) -> Option<String> {
-    let has_effect =
-        |rule: &&PolicyRule| match rule.tier.filter(|tier| tiers.contains(tier) && policy.runs(*tier)) {
-            Some(Tier::Targets) => {
-                policy.targets.scenarios.iter().any(|name| matches_pattern(&rule.scenario, name))
-            }
-            Some(tier) => !policy.own_tolerances.contains(&tier),
-            None => false,
-        };
-    let is_dropped = |default: &&PolicyRule| !policy.rules.iter().any(|own| replaces(own, default));
-    let shipped = Policy::shipped().ok()?;
-    let dropped: Vec<String> =
-        shipped.rules.iter().filter(has_effect).filter(is_dropped).map(describe).collect();
-    (!dropped.is_empty()).then(|| {
+impl Policy {
+    /// Returns a note on the default rules for these tiers that the policy's own rules replace with nothing, if there are any.
+    pub fn note_on_dropped_rules(&self, tiers: &[Tier]) -> Option<String> {
+        let has_effect =
+            |rule: &&PolicyRule| match rule.tier.filter(|tier| tiers.contains(tier) && self.runs(*tier)) {
+                Some(Tier::Targets) => {
+                    self.targets.scenarios.iter().any(|name| matches_pattern(&rule.scenario, name))
+                }
+                Some(tier) => !self.own_tolerances.contains(&tier),
+                None => false,
+            };
+        let is_dropped = |default: &&PolicyRule| !self.rules.iter().any(|own| replaces(own, default));
+        let shipped = Policy::shipped().ok()?;
+        let dropped: Vec<String> =
+            shipped.rules.iter().filter(has_effect).filter(is_dropped).map(describe).collect();
+        (!dropped.is_empty()).then(|| {
         format!(
             "policy: its rules replace the default rules, and so drop {}; `keep_default_rules = true` in its first line keeps them",
             dropped.join(", ")
         )
     })
+    }
 }
 
 /// Returns whether a rule sets what a default rule sets, wherever that one applies.
@@ -57,7 +59,7 @@ mod tests {
 
     #[test]
     fn the_rules_that_are_dropped_are_named() {
-        let note = |text: &str| note_on_dropped_rules(&parse(text), &Tier::ALL).unwrap_or_default();
+        let note = |text: &str| parse(text).note_on_dropped_rules(&Tier::ALL).unwrap_or_default();
         let dropped = note(RULE);
         assert!(dropped.contains("the tolerance of 3 % for cpu_ns_per_commit"), "{dropped}");
         assert!(

@@ -7,8 +7,7 @@ use consensus_bench_data::text::{did_you_mean, offer};
 use consensus_bench_run::suite::LIST_COMMAND;
 use consensus_bench_run::workloads::COUNTS;
 
-use super::scenarios::{all_benchmarks, benchmarks_named};
-use super::{ExactPolicy, Policy, PolicyError, PolicyRule, matches_pattern, note_on_dropped_rules};
+use super::{ExactPolicy, Policy, PolicyError, PolicyRule, matches_pattern};
 use crate::benchmark::{Benchmark, WITH_LOG, split_row, without_read_mode};
 use crate::blocks::TimedScenario;
 use crate::report::{Finding, Tier, VerdictEffect};
@@ -60,65 +59,79 @@ impl Policy {
     }
 }
 
-/// Returns a note on each of the file's rules that a comparison outside the gate can't obey. `compared` are the
-/// benchmarks that it was given, and `protocols` are all of the program. A rule for a benchmark that was merely not
-/// selected gets no note. `counted` are its findings on counts.
-pub fn notes_on_rules(
-    policy: &Policy,
-    compared: &[Benchmark],
-    protocols: &[&str],
-    counted: &[Finding],
-) -> Vec<String> {
-    let mut notes = notes_on_lists(policy);
-    notes.extend(note_on_dropped_rules(policy, &[Tier::Paired]));
-    if policy.numbered_own_rules().next().is_none() {
-        return notes;
-    }
-    let benchmarks = [compared, &all_benchmarks(policy).unwrap_or_default()].concat();
-    let known = metric_names(&benchmarks, protocols);
-    let mut of_gate = Vec::new();
-    for (number, rule) in policy.numbered_own_rules() {
-        // Only a run shows the metrics of a scenario in virtual time, but their quantities are known.
-        let mut counts =
-            counted.iter().filter(|one| one.metric.is_some() && rule.matches_row(&one.row)).peekable();
-        let has_quantity = match has_wildcard(&rule.metric) {
-            true => {
-                rule.effect == Some(VerdictEffect::Ignore)
-                    || counts.peek().is_none()
-                    || counts.any(|one| matches_pattern(&rule.metric, one.metric_name()))
-            }
-            false => Quantity::named(Key::parse(&rule.metric).quantity().name).is_some(),
-        };
-        let [scenario, protocol] =
-            [&rule.scenario, &rule.protocol].map(|name| without_read_mode(name).into());
-        let for_all_modes = PolicyRule { scenario, protocol, ..rule.clone() };
-        let may_be_counted = |one: &Benchmark| {
-            let is_meant = rule.scenario != "*" || compared.iter().any(|other| other.name() == one.name());
-            let has_reads = matches!(one, Benchmark::Counted(plan) if plan.read_percent.is_some());
-            let rule = if has_reads { &for_all_modes } else { rule };
-            let has_row = protocols.iter().any(|name| rule.matches_row(&format!("{}/{name}", one.name())));
-            matches!(one, Benchmark::Counted(_))
-                && rule.tier != Some(Tier::Paired)
-                && is_meant
-                && has_row
-                && has_quantity
-        };
-        let is_known = known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
-        // Only the gate counts the instructions of a closed loop.
-        if matches!(rule.tier, Some(Tier::Safety | Tier::Targets))
-            || rule.tier == Some(Tier::Instructions) && !is_known
-        {
-            of_gate.push(number.to_string());
-        } else if !is_known && !benchmarks.iter().any(may_be_counted) {
-            let offer = rule.offer(known.iter().map(|(_, row, metric)| (row.as_str(), metric.as_str())));
-            notes.push(format!("policy: rule {number} matches no count or timing{offer}"));
+impl Policy {
+    /// Returns a note on each of the file's rules that a comparison outside the gate can't obey. `compared` are the
+    /// benchmarks that it was given, and `protocols` are all of the program. A rule for a benchmark that was merely not
+    /// selected gets no note. `counted` are its findings on counts.
+    pub fn notes_on_rules(
+        &self,
+        compared: &[Benchmark],
+        protocols: &[&str],
+        counted: &[Finding],
+    ) -> Vec<String> {
+        let mut notes = notes_on_lists(self);
+        notes.extend(self.note_on_dropped_rules(&[Tier::Paired]));
+        if self.numbered_own_rules().next().is_none() {
+            return notes;
         }
+        let benchmarks = [compared, &self.all_benchmarks().unwrap_or_default()].concat();
+        let known = metric_names(&benchmarks, protocols);
+        let mut of_gate = Vec::new();
+        for (number, rule) in self.numbered_own_rules() {
+            // Only a run shows the metrics of a scenario in virtual time, but their quantities are known.
+            let mut counts =
+                counted.iter().filter(|one| one.metric.is_some() && rule.matches_row(&one.row)).peekable();
+            let has_quantity = match has_wildcard(&rule.metric) {
+                true => {
+                    rule.effect == Some(VerdictEffect::Ignore)
+                        || counts.peek().is_none()
+                        || counts.any(|one| matches_pattern(&rule.metric, one.metric_name()))
+                }
+                false => Quantity::named(Key::parse(&rule.metric).quantity().name).is_some(),
+            };
+            let [scenario, protocol] =
+                [&rule.scenario, &rule.protocol].map(|name| without_read_mode(name).into());
+            let for_all_modes = PolicyRule { scenario, protocol, ..rule.clone() };
+            let may_be_counted = |one: &Benchmark| {
+                let is_meant =
+                    rule.scenario != "*" || compared.iter().any(|other| other.name() == one.name());
+                let has_reads = matches!(one, Benchmark::Counted(plan) if plan.read_percent.is_some());
+                let rule = if has_reads { &for_all_modes } else { rule };
+                let has_row =
+                    protocols.iter().any(|name| rule.matches_row(&format!("{}/{name}", one.name())));
+                matches!(one, Benchmark::Counted(_))
+                    && rule.tier != Some(Tier::Paired)
+                    && is_meant
+                    && has_row
+                    && has_quantity
+            };
+            let is_known = known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
+            // Only the gate counts the instructions of a closed loop.
+            if matches!(rule.tier, Some(Tier::Safety | Tier::Targets))
+                || rule.tier == Some(Tier::Instructions) && !is_known
+            {
+                of_gate.push(number.to_string());
+            } else if !is_known && !benchmarks.iter().any(may_be_counted) {
+                let offer = rule.offer(known.iter().map(|(_, row, metric)| (row.as_str(), metric.as_str())));
+                notes.push(format!("policy: rule {number} matches no count or timing{offer}"));
+            }
+        }
+        notes.extend(
+            (!of_gate.is_empty())
+                .then(|| format!("policy: only the gate runs the tier of rule {}", of_gate.join(", "))),
+        );
+        notes
     }
-    notes.extend(
-        (!of_gate.is_empty())
-            .then(|| format!("policy: only the gate runs the tier of rule {}", of_gate.join(", "))),
-    );
-    notes
+
+    /// Returns the numbers of the file's rules for timings that match none of these benchmarks.
+    pub fn rules_for_other_timings(&self, benchmarks: &[Benchmark], protocols: &[&str]) -> Vec<usize> {
+        let known = metric_names(benchmarks, protocols);
+        let is_unused =
+            |rule: &PolicyRule| !known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
+        let unused =
+            self.numbered_own_rules().filter(|(_, rule)| rule.tier == Some(Tier::Paired) && is_unused(rule));
+        unused.map(|(number, _)| number).collect()
+    }
 }
 
 fn has_wildcard(pattern: &str) -> bool {
@@ -128,7 +141,7 @@ fn has_wildcard(pattern: &str) -> bool {
 /// Returns a note on each entry of `[exact]` that a comparison outside the gate leaves out.
 fn notes_on_lists(policy: &Policy) -> Vec<String> {
     let ExactPolicy { scenarios, seeds, seeded_scenarios, .. } = &policy.exact;
-    let listed = benchmarks_named(policy, scenarios).unwrap_or_default();
+    let listed = policy.benchmarks_named(scenarios).unwrap_or_default();
     let timed = listed.iter().filter(|one| matches!(one, Benchmark::Timed { .. }));
     let mut notes: Vec<String> = timed
         .map(|one| format!("policy: `{}` in [exact] runs in real time, and so has no counts", one.name()))
@@ -137,16 +150,6 @@ fn notes_on_lists(policy: &Policy) -> Vec<String> {
         notes.push("policy: only the gate and `prove` count `seeded_scenarios`".into());
     }
     notes
-}
-
-/// Returns the numbers of the file's rules for timings that match none of these benchmarks.
-pub fn rules_for_other_timings(policy: &Policy, benchmarks: &[Benchmark], protocols: &[&str]) -> Vec<usize> {
-    let known = metric_names(benchmarks, protocols);
-    let is_unused =
-        |rule: &PolicyRule| !known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
-    let unused =
-        policy.numbered_own_rules().filter(|(_, rule)| rule.tier == Some(Tier::Paired) && is_unused(rule));
-    unused.map(|(number, _)| number).collect()
 }
 
 impl PolicyRule {
@@ -170,16 +173,16 @@ pub fn metric_names(benchmarks: &[Benchmark], protocols: &[&str]) -> Vec<(Tier, 
     for benchmark in benchmarks {
         let mut metrics = Vec::new();
         match benchmark {
-            Benchmark::Timed { plan, stored } => {
-                let scenario =
-                    TimedScenario { plan, stored: stored.as_deref(), is_gossip: false, is_library: true };
-                for (quantity, metric) in
-                    scenario.blocks().into_iter().flatten().flat_map(|one| one.quantities)
+            Benchmark::Timed { scenario, stored } => {
+                let timed =
+                    TimedScenario { scenario, stored: stored.as_deref(), is_gossip: false, is_library: true };
+                for (quantity, metric) in timed.blocks().into_iter().flatten().flat_map(|one| one.quantities)
                 {
                     metrics.extend([(Tier::Paired, quantity.metric.to_string()), (Tier::Paired, metric)]);
                 }
-                metrics
-                    .extend((plan.name == WITH_LOG).then(|| (Tier::Paired, FLUSHES_IN_SEQUENCE.to_string())));
+                metrics.extend(
+                    (scenario.name == WITH_LOG).then(|| (Tier::Paired, FLUSHES_IN_SEQUENCE.to_string())),
+                );
             }
             Benchmark::Workload(_) => {
                 metrics.push((Tier::Paired, TOTAL_CPU_NS.to_string()));
@@ -209,7 +212,7 @@ mod tests {
                 &format!("keep_default_rules = true\n[[rule]]\ntolerance = 0.1\n{rule}"),
             )
             .unwrap();
-            notes_on_rules(&policy, &[], &["raft-rs"], &[]).concat()
+            policy.notes_on_rules(&[], &["raft-rs"], &[]).concat()
         };
         for name in ["snapshot", "snapshot/raft-rs", "paths", "over_tcp", "long_life", "low_load", "cost"] {
             assert_eq!(notes(&format!("scenario = '{name}'")), "", "{name}");

@@ -22,9 +22,11 @@ pub fn with_tolerance_of_row(quantity: BlockQuantity, policy: &Policy, row: &str
     }
 }
 
-/// Returns the time that the policy gives to measurements.
-pub fn time_of(policy: &Policy) -> Duration {
-    Duration::from_secs_f64(60.0 * policy.budget.minutes)
+impl Policy {
+    /// Returns the time that the policy gives to measurements.
+    pub fn time_budget(&self) -> Duration {
+        Duration::from_secs_f64(60.0 * self.budget.minutes)
+    }
 }
 
 /// Returns the plan for comparisons under a policy.

@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::plan::{Lifespan, Placement, Plan, Plans, Work};
-use consensus_bench_data::scenario::ScenarioError;
+use consensus_bench_data::scenario::{Lifespan, Placement, Scenario, ScenarioError, Scenarios, Work};
 use consensus_bench_run::workloads::Workload;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Policy;
-use crate::benchmark::{Benchmark, ClosedLoop, LONG_LIFE, LOOPS, PATHS_NAME, standard_plans};
+use crate::benchmark::{Benchmark, ClosedLoop, LONG_LIFE, LOOPS, PATHS_NAME, standard_scenarios};
 
 /// The time limit of the long life, as a multiple of a block's length.
 const BLOCKS_PER_LIFE: f64 = 80.0;
@@ -37,104 +36,116 @@ impl ScenariosPolicy {
 impl Policy {
     /// Returns the policy's own scenarios, the preset `quick`, and the standard benchmarks. An own scenario overrides a
     /// built-in one, so that it is unaffected when a later version ships a scenario of the same name.
-    fn known_plans(&self) -> Result<Plans, ScenarioError> {
-        let mut known = Plans::of_profile("quick")?;
-        let own = self.own_plans()?;
-        known.all.extend(standard_plans());
-        known.all.retain(|plan| !own.contains_key(&plan.name));
-        known.all.splice(0..0, own.into_values().map(|(_, plan)| plan));
+    fn known_scenarios(&self) -> Result<Scenarios, ScenarioError> {
+        let mut known = Scenarios::of_profile("quick")?;
+        let own = self.own_scenarios()?;
+        known.all.extend(standard_scenarios());
+        known.all.retain(|scenario| !own.contains_key(&scenario.name));
+        known.all.splice(0..0, own.into_values().map(|(_, scenario)| scenario));
         Ok(known)
     }
 
-    fn own_plans(&self) -> Result<BTreeMap<String, (PathBuf, Plan)>, ScenarioError> {
-        let mut all = BTreeMap::<String, (PathBuf, Plan)>::new();
-        for path in scenario_files(self) {
-            for plan in Plans::read(&path)?.all {
+    fn own_scenarios(&self) -> Result<BTreeMap<String, (PathBuf, Scenario)>, ScenarioError> {
+        let mut all = BTreeMap::<String, (PathBuf, Scenario)>::new();
+        for path in self.scenario_files() {
+            for scenario in Scenarios::read(&path)?.all {
                 // Rows are identified by name, so only one of two scenarios with the same name would be judged.
-                let name = plan.name.clone();
+                let name = scenario.name.clone();
                 if let Some((other, _)) = all.get(&name) {
                     let reason =
                         format!("{} has a scenario `{name}` too: rename one of them", other.display());
                     return Err(ScenarioError::Syntax { file: path.display().to_string(), reason });
                 }
-                all.insert(name, (path.clone(), Plan { placement: Placement::default(), ..plan }));
+                all.insert(name, (path.clone(), Scenario { placement: Placement::default(), ..scenario }));
             }
         }
         Ok(all)
     }
 }
 
-/// Returns the scenarios that can be named besides those of `file`: the policy's own, and the standard benchmarks.
-pub fn plans_beside(policy: &Policy, file: &Plans) -> Result<Vec<Plan>, ScenarioError> {
-    let mut names: BTreeSet<String> = file.all.iter().map(|plan| plan.name.clone()).collect();
-    let all = policy.own_plans()?.into_values().map(|(_, plan)| plan).chain(standard_plans());
-    Ok(all.filter(|plan| names.insert(plan.name.clone())).collect())
-}
-
-/// Returns the plans of the named scenarios.
-pub fn plans_named(policy: &Policy, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
-    let known = policy.known_plans()?;
-    with_all_paths(names, &known).iter().map(|name| known.take(name)).collect()
-}
-
-/// Returns the benchmarks of every comparison: the closed loops, the long life, and those that `[exact]` lists.
-pub fn listed_benchmarks(policy: &Policy) -> Result<Vec<Benchmark>, ScenarioError> {
-    let span = Lifespan { commands: None, limit_s: BLOCKS_PER_LIFE * policy.paired.block_ms / 1e3 };
-    let life = Plan { work: Work::LongLife(span), ..Plan::named(LONG_LIFE) };
-    let timed = LOOPS.iter().map(ClosedLoop::plan).chain([life]).map(Benchmark::of);
-    let listed = benchmarks_named(policy, &policy.exact.scenarios)?;
-    Ok(timed.chain(listed.into_iter().filter(|one| !matches!(one, Benchmark::Timed { .. }))).collect())
-}
-
-/// Returns the named benchmarks. An own scenario in virtual time is also a workload.
-pub fn benchmarks_named(policy: &Policy, names: &[String]) -> Result<Vec<Benchmark>, ScenarioError> {
-    let own = policy.own_plans()?;
-    let mut benchmarks = Vec::new();
-    for plan in plans_named(policy, names)? {
-        if plan.work.is_virtual() && own.contains_key(&plan.name) {
-            benchmarks.push(Benchmark::Workload(Workload::Scenario(plan.clone().into())));
-        }
-        benchmarks.push(Benchmark::of(plan));
+impl Policy {
+    /// Returns the scenarios that can be named besides those of `file`: the policy's own, and the standard benchmarks.
+    pub fn scenarios_beside(&self, file: &Scenarios) -> Result<Vec<Scenario>, ScenarioError> {
+        let mut names: BTreeSet<String> = file.all.iter().map(|scenario| scenario.name.clone()).collect();
+        let all =
+            self.own_scenarios()?.into_values().map(|(_, scenario)| scenario).chain(standard_scenarios());
+        Ok(all.filter(|scenario| names.insert(scenario.name.clone())).collect())
     }
-    Ok(benchmarks)
-}
 
-/// Returns every benchmark that can be named.
-pub fn all_benchmarks(policy: &Policy) -> Result<Vec<Benchmark>, ScenarioError> {
-    let names: Vec<String> = policy.known_plans()?.all.into_iter().map(|plan| plan.name).collect();
-    Ok([listed_benchmarks(policy)?, benchmarks_named(policy, &names)?].concat())
-}
+    /// Returns the named scenarios.
+    pub fn scenarios_named(&self, names: &[String]) -> Result<Vec<Scenario>, ScenarioError> {
+        let known = self.known_scenarios()?;
+        with_all_paths(names, &known).iter().map(|name| known.take(name)).collect()
+    }
 
-/// Returns the workloads among the benchmarks of every comparison.
-pub fn listed_workloads(policy: &Policy) -> Result<Vec<Workload>, ScenarioError> {
-    Ok(listed_benchmarks(policy)?.iter().filter_map(Benchmark::workload).cloned().collect())
-}
+    /// Returns the benchmarks of every comparison: the closed loops, the long life, and those that `[exact]` lists.
+    pub fn listed_benchmarks(&self) -> Result<Vec<Benchmark>, ScenarioError> {
+        let span = Lifespan { commands: None, limit_s: BLOCKS_PER_LIFE * self.paired.block_ms / 1e3 };
+        let life = Scenario { work: Work::LongLife(span), ..Scenario::named(LONG_LIFE) };
+        let timed = LOOPS.iter().map(ClosedLoop::scenario).chain([life]).map(Benchmark::of);
+        let listed = self.benchmarks_named(&self.exact.scenarios)?;
+        Ok(timed.chain(listed.into_iter().filter(|one| !matches!(one, Benchmark::Timed { .. }))).collect())
+    }
 
-/// Returns the file of each of the policy's own scenarios, by the scenario's name.
-pub fn files_of_scenarios(policy: &Policy) -> Result<BTreeMap<String, PathBuf>, ScenarioError> {
-    Ok(policy.own_plans()?.into_iter().map(|(name, (file, _))| (name, file)).collect())
-}
+    /// Returns the named benchmarks. An own scenario in virtual time is also a workload.
+    pub fn benchmarks_named(&self, names: &[String]) -> Result<Vec<Benchmark>, ScenarioError> {
+        let own = self.own_scenarios()?;
+        let mut benchmarks = Vec::new();
+        for scenario in self.scenarios_named(names)? {
+            if scenario.work.is_virtual() && own.contains_key(&scenario.name) {
+                benchmarks.push(Benchmark::Workload(Workload::Scenario(scenario.clone().into())));
+            }
+            benchmarks.push(Benchmark::of(scenario));
+        }
+        Ok(benchmarks)
+    }
 
-/// Returns a note for each file with placement settings, which the gate ignores.
-pub fn ignored_placement_notes(policy: &Policy) -> Vec<String> {
-    let is_placed = |plans: Plans| plans.all.iter().any(|plan| plan.placement != Placement::default());
-    let placed = scenario_files(policy).filter(|path| Plans::read(path).is_ok_and(is_placed));
-    placed
-        .map(|path| {
-            format!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display())
-        })
-        .collect()
-}
+    /// Returns every benchmark that can be named.
+    pub fn all_benchmarks(&self) -> Result<Vec<Benchmark>, ScenarioError> {
+        let names: Vec<String> =
+            self.known_scenarios()?.all.into_iter().map(|scenario| scenario.name).collect();
+        Ok([self.listed_benchmarks()?, self.benchmarks_named(&names)?].concat())
+    }
 
-/// Returns the paths of the policy's scenario files.
-pub fn scenario_files(policy: &Policy) -> impl Iterator<Item = PathBuf> {
-    policy.scenarios.files.iter().map(|file| policy.scenarios.folder.join(file))
+    /// Returns the workloads among the benchmarks of every comparison.
+    pub fn listed_workloads(&self) -> Result<Vec<Workload>, ScenarioError> {
+        Ok(self.listed_benchmarks()?.iter().filter_map(Benchmark::workload).cloned().collect())
+    }
+
+    /// Returns the file of each of the policy's own scenarios, by the scenario's name.
+    pub fn files_of_scenarios(&self) -> Result<BTreeMap<String, PathBuf>, ScenarioError> {
+        Ok(self.own_scenarios()?.into_iter().map(|(name, (file, _))| (name, file)).collect())
+    }
+
+    /// Returns a note for each file with placement settings, which the gate ignores.
+    pub fn ignored_placement_notes(&self) -> Vec<String> {
+        let is_placed = |scenarios: Scenarios| {
+            scenarios.all.iter().any(|scenario| scenario.placement != Placement::default())
+        };
+        let placed = self.scenario_files().filter(|path| Scenarios::read(path).is_ok_and(is_placed));
+        placed
+            .map(|path| {
+                format!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display())
+            })
+            .collect()
+    }
+
+    /// Returns the paths of the policy's scenario files.
+    pub fn scenario_files(&self) -> impl Iterator<Item = PathBuf> {
+        self.scenarios.files.iter().map(|file| self.scenarios.folder.join(file))
+    }
 }
 
 /// Returns each name once, with the known paths in place of the name that stands for them all.
-pub fn with_all_paths(names: &[String], known: &Plans) -> Vec<String> {
-    let paths =
-        || known.all.iter().filter(|plan| plan.work == Work::Path).map(|plan| plan.name.clone()).collect();
+pub fn with_all_paths(names: &[String], known: &Scenarios) -> Vec<String> {
+    let paths = || {
+        known
+            .all
+            .iter()
+            .filter(|scenario| scenario.work == Work::Path)
+            .map(|scenario| scenario.name.clone())
+            .collect()
+    };
     let expand = |name: &String| {
         if name == PATHS_NAME && known.take(name).is_err() { paths() } else { vec![name.clone()] }
     };
@@ -159,17 +170,18 @@ mod tests {
         write("own.toml", &(scenario("mine") + &scenario("wan")));
         write("policy.toml", "[scenarios]\nfiles = [\"own.toml\"]\n");
         let policy = Policy::read(&folder.path().join("policy.toml")).unwrap();
-        let found = plans_named(&policy, &["mine", "wan", "cost"].map(String::from)).unwrap();
-        let built_in = plans_named(&Policy::shipped().unwrap(), &["wan", "cost"].map(String::from)).unwrap();
+        let found = policy.scenarios_named(&["mine", "wan", "cost"].map(String::from)).unwrap();
+        let built_in =
+            Policy::shipped().unwrap().scenarios_named(&["wan", "cost"].map(String::from)).unwrap();
         assert_eq!((found[0].name.as_str(), &found[2]), ("mine", &built_in[1]));
         assert_ne!(found[1], built_in[0]);
         let own = folder.path().join("own.toml");
-        let files = files_of_scenarios(&policy).unwrap();
+        let files = policy.files_of_scenarios().unwrap();
         assert_eq!((files.get("wan"), files.get("cost")), (Some(&own), None));
 
         let error = |names: &[&str]| {
             let names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
-            plans_named(&policy, &names).unwrap_err().to_string()
+            policy.scenarios_named(&names).unwrap_err().to_string()
         };
         assert!(error(&["mein"]).starts_with("no scenario `mein`; did you mean `mine`?"));
         write("own.toml", &scenario("mine").replace("lan", "nowhere"));
@@ -184,7 +196,7 @@ mod tests {
         }
         let text = "[scenarios]\nfiles = [\"a.toml\", \"b.toml\"]\n";
         let policy = Policy::parse(&folder.path().join("policy.toml"), text).unwrap();
-        let error = plans_named(&policy, &[]).unwrap_err().to_string();
+        let error = policy.scenarios_named(&[]).unwrap_err().to_string();
         assert!(
             error.contains("b.toml: ") && error.ends_with("has a scenario `mine` too: rename one of them")
         );

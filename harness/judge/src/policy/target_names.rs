@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::{self, Key, Part, Variant};
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::Work;
 use consensus_bench_run::job::Job;
 
 use crate::policy::{Policy, PolicyError};
@@ -14,9 +13,8 @@ impl Policy {
     /// Refuses thresholds for metrics that these jobs do not measure. Metrics that only some runs have are accepted.
     /// Nothing is checked if a job runs in virtual time, where metric names depend on the topologies.
     /// [`Policy::check_names`] does the full check once there are results.
-    pub fn check_targets(&self, path: &Path, jobs: &[impl ToInner<Job>]) -> Result<(), PolicyError> {
-        let jobs: Vec<_> = jobs.iter().map(ToInner::to_inner).collect();
-        if jobs.iter().any(|job| job.plan.work.is_virtual()) {
+    pub fn check_targets(&self, path: &Path, jobs: &[Job]) -> Result<(), PolicyError> {
+        if jobs.iter().any(|job| job.scenario.work.is_virtual()) {
             return Ok(());
         }
         let of_job = |job: &Job| {
@@ -33,12 +31,12 @@ fn possible_metrics(job: &Job) -> Vec<String> {
     let after = |part: Part, keys: &[&Key]| keys.iter().map(|key| key.at(part.clone())).collect::<Vec<_>>();
     let longest_outage = metric::UNAVAILABILITY_NS.with(Variant::Highest);
     let of_faults = [metric::FAULTS, &[&longest_outage]].concat();
-    let own: Vec<Key> = match &job.plan.work {
+    let own: Vec<Key> = match &job.scenario.work {
         Work::Groups { counts } => {
             counts.iter().flat_map(|&count| after(Part::Groups(count), metric::GROUPS)).collect()
         }
         Work::Events { .. } => job
-            .plan
+            .scenario
             .episodes()
             .into_iter()
             .flat_map(|episode| after(Part::Episode(episode.name), &of_faults))

@@ -17,7 +17,7 @@ fn omitted_keys_take_the_shipped_values() {
         |policy: &Policy| policy.ruling(Tier::Paired, "commit/raft-rs", "cpu_ns_per_commit").tolerance;
     assert_eq!((on_cpu_time(&shipped), on_cpu_time(&own)), (0.03, 0.1));
     assert_eq!(parse("[paired]\nblock_ms = 100\n").unwrap().rules, shipped.rules);
-    let target = |policy: &Policy| has_target(policy, "high_load/raft-rs");
+    let target = |policy: &Policy| policy.has_target("high_load/raft-rs");
     assert!(target(&shipped) && target(&own));
 }
 

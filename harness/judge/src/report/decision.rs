@@ -35,7 +35,7 @@ pub enum Objection {
     Gap,
 }
 
-/// The sides that a command compares. Each kind has its released exit codes and its form of JSON.
+/// The sides that a command compares. Each kind has its exit codes and its form of JSON.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scope {
     /// Two commits, in the tiers of the gate.
@@ -244,18 +244,20 @@ mod tests {
 
     #[test]
     fn exit_codes_are_those_that_are_documented() {
-        let codes = [
-            (GateVerdict::Pass, 0),
-            (GateVerdict::ToolFailure, 1),
-            (GateVerdict::Regression, 3),
-            (GateVerdict::Inconclusive, 0),
-            (GateVerdict::BaselineMissing, 5),
-            (GateVerdict::Unsafe, 6),
-        ];
-        for (verdict, code) in codes {
-            assert_eq!(verdict.exit_code(false), code, "{verdict:?}");
+        let code = |objection, is_strict| {
+            exit_code(objection, Scope::Gate, Demands { is_strict, ..Demands::default() })
+        };
+        for (objection, verdict, expected) in [
+            (None, GateVerdict::Pass, 0),
+            (Some(Objection::Unfinished), GateVerdict::ToolFailure, 1),
+            (Some(Objection::Loss), GateVerdict::Regression, 3),
+            (Some(Objection::Inconclusive), GateVerdict::Inconclusive, 0),
+            (Some(Objection::NoBaseline), GateVerdict::BaselineMissing, 5),
+            (Some(Objection::Violation), GateVerdict::Unsafe, 6),
+        ] {
+            assert_eq!((objection.into(), code(objection, false)), (verdict, expected));
         }
-        assert_eq!(GateVerdict::Inconclusive.exit_code(true), 4);
+        assert_eq!(code(Some(Objection::Inconclusive), true), 4);
     }
 
     #[test]

@@ -90,7 +90,7 @@ pub struct SlowLimit {
     pub requests: u64,
 }
 
-/// Whatever has a say in a phase besides its plan.
+/// Whatever has a say in a phase besides its scenario.
 pub enum Control<'a> {
     /// Nothing.
     Alone,

@@ -1,6 +1,6 @@
 //! Decides which jobs of a scenario run at the same time.
 
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::Work;
 
 use crate::job::Job;
 use crate::place::is_server;
@@ -31,7 +31,7 @@ impl Manner {
 
 /// Returns the jobs of each scenario.
 pub fn of_each_scenario(jobs: &[(String, Job)]) -> impl Iterator<Item = &[(String, Job)]> {
-    jobs.chunk_by(|(_, a), (_, b)| a.plan.name == b.plan.name)
+    jobs.chunk_by(|(_, a), (_, b)| a.scenario.name == b.scenario.name)
 }
 
 /// Returns the number of cores that this process may use.
@@ -41,20 +41,20 @@ pub fn cores() -> usize {
 
 /// Returns whether a job's load may pause. An overload and the phases after it may not. A ladder of rates pauses between its
 /// probes.
-fn can_take_turns(Job { protocol, plan, .. }: &Job) -> bool {
-    let may_pause = match plan.work {
+fn can_take_turns(Job { protocol, scenario, .. }: &Job) -> bool {
+    let may_pause = match scenario.work {
         // A waiting server is not idle enough to let another server reach its highest rate.
         Work::Throughput(_) | Work::FixedWork(_) => {
-            !is_server(&**protocol) && plan.hooks.is_empty() && plan.network.base_port.is_none()
+            !is_server(&**protocol) && scenario.hooks.is_empty() && scenario.network.base_port.is_none()
         }
-        _ => plan.can_take_turns(),
+        _ => scenario.can_take_turns(),
     };
     // Multiple generators coordinate their sending among themselves.
-    may_pause && plan.placement.generators.is_none()
+    may_pause && scenario.placement.generators.is_none()
 }
 
 /// Returns whether a job can run beside others. Virtual time is unaffected by other work, and a simulated life excludes its run
 /// delay. A job with hooks expects to run alone.
 fn can_run_in_parallel(job: &Job) -> bool {
-    (job.plan.work.is_virtual() || job.has_simulated_life()) && job.plan.hooks.is_empty()
+    (job.scenario.work.is_virtual() || job.has_simulated_life()) && job.scenario.hooks.is_empty()
 }

@@ -8,7 +8,6 @@ mod machine_times;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use consensus_bench_data::inner::ToInner;
 use protocol_core::simulation::on_fresh_thread;
 use protocol_core::{Costs, LaunchError, SharedCores, SimulationSpec};
 use schemars::JsonSchema;
@@ -22,9 +21,8 @@ pub use fit::{fit, within};
 pub use machine_times::MachineTimes;
 
 use consensus_bench_data::machine;
-use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Machine;
-use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NamedCosts, StorageConfig, WorkCosts};
+use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NamedCosts, StorageConfig, Work, WorkCosts};
 use consensus_bench_store::Store;
 
 use crate::job::Job;
@@ -162,8 +160,7 @@ pub struct CostModel {
 impl CostModel {
     /// Returns the model that `plan` requests for the job's protocol, or an error if its costs were not measured. A
     /// protocol that cannot be simulated gets no costs, and its run reports the reason.
-    pub fn of_pair(job: &impl ToInner<Job>, plan: &ExactPlan) -> Result<CostModel, CalibrationError> {
-        let job = &*job.to_inner();
+    pub fn of_pair(job: &Job, plan: &ExactPlan) -> Result<CostModel, CalibrationError> {
         if plan.costs.is_calibrated() {
             let smallest = plan.replicas.first().copied().unwrap_or(1);
             let protocol = &*job.protocol;
@@ -195,7 +192,7 @@ impl CostModel {
 /// Checks, before anything runs, that every job that needs calibrated costs has them.
 pub fn check_costs(jobs: &[Job]) -> Result<(), CalibrationError> {
     for job in jobs {
-        if let Work::Exact(plan) = &job.plan.work {
+        if let Work::Exact(plan) = &job.scenario.work {
             CostModel::of_pair(job, plan)?;
         }
     }
@@ -205,7 +202,7 @@ pub fn check_costs(jobs: &[Job]) -> Result<(), CalibrationError> {
 /// Returns the reasons why the calibrated costs of a job are unreliable. The machine's own times matter only to a log.
 pub(crate) fn doubts_about_costs(job: &Job) -> Result<Vec<String>, CalibrationError> {
     let calibration = of_this_machine()?;
-    let of_machine = calibration.disturbed.iter().filter(|_| job.plan.storage == StorageConfig::Wal);
+    let of_machine = calibration.disturbed.iter().filter(|_| job.scenario.storage == StorageConfig::Wal);
     let reasons: BTreeSet<_> = calibration.of(&job.name)?.disturbed.iter().chain(of_machine).collect();
     Ok(reasons.iter().map(|reason| format!("its calibrated costs are unreliable: {reason}")).collect())
 }

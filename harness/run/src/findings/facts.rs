@@ -7,14 +7,12 @@ use protocol_core::{Descriptor, Order, Role};
 
 use super::faults::outage_after_crash;
 use super::tunables::{TunableValue, knobs};
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::{self, Key, Part, Variant, part_of};
-use consensus_bench_data::plan::{Clock, EventLoad, Work};
 use consensus_bench_data::results::{
-    Cell, CellLoad, ClusterConduct, Evidence, ExactCell, Metric, Outcome, ThroughputSummary, TimingUsed,
+    Cell, CellLoad, ClusterConduct, Evidence, ExactCell, Metric, Outcome, ScenarioResult, ThroughputSummary,
+    TimingUsed,
 };
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::scenario::{Clock, EventLoad, StorageConfig, Work};
 
 /// The measurements that the rules examine. A rule finds nothing if a value that it needs is unknown.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -134,22 +132,22 @@ pub struct Background {
 }
 
 /// Returns the row's full name and its scenario, which tell it from the other rows of its run.
-pub fn background_key(row: &Row) -> (String, String) {
-    (row.row_name(), row.plan.name.clone())
+pub fn background_key(row: &ScenarioResult) -> (String, String) {
+    (row.row_name(), row.scenario.name.clone())
 }
 
 impl Facts {
     /// Returns all sets of facts of a result. Without the protocol's `descriptor`, the facts include no tunables.
     pub fn of_result(
-        row: &impl ToInner<Row>,
+        row: &ScenarioResult,
         descriptor: Option<&Descriptor>,
         background: &Background,
     ) -> Vec<Facts> {
-        Facts::from_row(&row.to_inner(), descriptor, background)
+        Facts::from_row(row, descriptor, background)
     }
 
     pub(super) fn from_row(
-        row: &Row,
+        row: &ScenarioResult,
         descriptor: Option<&Descriptor>,
         background: &Background,
     ) -> Vec<Facts> {
@@ -164,11 +162,11 @@ impl Facts {
             let not_served = row.served_nothing.then(|| reason.clone());
             return vec![Facts {
                 not_served,
-                cell: slowest_cell(&row.plan.work),
+                cell: slowest_cell(&row.scenario.work),
                 ..known.with_planned_links(row)
             }];
         }
-        match row.exact.as_ref().filter(|_| row.plan.work.event_load().is_none()) {
+        match row.exact.as_ref().filter(|_| row.scenario.work.event_load().is_none()) {
             Some(exact) => exact
                 .cells
                 .iter()
@@ -179,9 +177,9 @@ impl Facts {
     }
 
     /// Returns the facts that all cells share.
-    fn from_scenario(row: &Row, descriptor: Option<&Descriptor>) -> Facts {
+    fn from_scenario(row: &ScenarioResult, descriptor: Option<&Descriptor>) -> Facts {
         let result = row;
-        let scenario = &row.plan;
+        let scenario = &row.scenario;
         Facts {
             source: "the run".into(),
             implementation: result.implementation.clone(),
@@ -191,7 +189,7 @@ impl Facts {
             order: descriptor.map(|descriptor| descriptor.order),
             knobs: descriptor.map(|descriptor| knobs(descriptor, &result.settings)).unwrap_or_default(),
             timing: Some(result.timing),
-            keeps_own_timing: !row.plan.work.is_virtual()
+            keeps_own_timing: !row.scenario.work.is_virtual()
                 && result.timing != TimingUsed::of(scenario.timing()),
             bandwidth_bytes_per_s: scenario.network.bandwidth_bytes_per_s,
             recovery_ns: outage_after_crash(row),
@@ -200,10 +198,10 @@ impl Facts {
     }
 
     /// Adds the link delays from the scenario, for a run that does not report its cluster's behaviour.
-    fn with_planned_links(self, row: &Row) -> Facts {
-        let scenario = &row.plan;
-        let round_trip_ns_max = match &row.plan.work {
-            Work::Exact(_) => slowest_cell(&row.plan.work)
+    fn with_planned_links(self, row: &ScenarioResult) -> Facts {
+        let scenario = &row.scenario;
+        let round_trip_ns_max = match &row.scenario.work {
+            Work::Exact(_) => slowest_cell(&row.scenario.work)
                 .and_then(|cell| slowest_round_trip_ns(&cell.topology, cell.replicas)),
             Work::Events { load: EventLoad { clock: Clock::Virtual { topology, .. }, .. }, .. } => {
                 slowest_round_trip_ns(topology, scenario.replicas)
@@ -256,7 +254,7 @@ impl Facts {
         }
     }
 
-    fn with_phase(self, row: &Row, usual: Option<&BTreeMap<String, f64>>) -> Facts {
+    fn with_phase(self, row: &ScenarioResult, usual: Option<&BTreeMap<String, f64>>) -> Facts {
         let value = metric_lookup(&row.metrics);
         let measured = row.measured_phases();
         let latency = |key: &Key| row.headline(key).map(|metric| metric.value);

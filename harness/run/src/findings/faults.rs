@@ -1,10 +1,8 @@
 //! The effects of individual faults, whether each had its own cluster or they shared a timeline.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::{Episode, EventKind};
-use consensus_bench_data::results::{FaultResult, FaultTimeline};
-use consensus_bench_data::row::{Row, Strike};
-use consensus_bench_data::scenario::{FaultKind, FaultTarget};
+use consensus_bench_data::results::{FaultResult, FaultTimeline, ScenarioResult, Strike};
+use consensus_bench_data::scenario::{Episode, EventKind, FaultKind, FaultTarget};
 
 /// A fault that hit the leader, with the outage that it alone caused.
 pub(super) struct LeaderFault<'a> {
@@ -17,12 +15,12 @@ pub(super) struct LeaderFault<'a> {
 }
 
 /// Returns the episodes of a row, each with its results.
-pub(super) fn measured_episodes(row: &Row) -> impl Iterator<Item = (Episode, &FaultResult)> {
+pub(super) fn measured_episodes(row: &ScenarioResult) -> impl Iterator<Item = (Episode, &FaultResult)> {
     let with_results = |episode: Episode| {
         let found = row.faults.iter().find(|fault| fault.fault == episode.name)?;
         Some((episode, found))
     };
-    row.plan.episodes().into_iter().filter_map(with_results)
+    row.scenario.episodes().into_iter().filter_map(with_results)
 }
 
 /// Returns a metric of an episode. A value that is not finite counts as absent.
@@ -32,12 +30,12 @@ pub(super) fn episode_metric(fault: &FaultResult, key: &Key) -> Option<f64> {
 }
 
 /// Returns the outage after the first crash of the leader, in the median cycle.
-pub(super) fn outage_after_crash(row: &Row) -> Option<f64> {
+pub(super) fn outage_after_crash(row: &ScenarioResult) -> Option<f64> {
     Some(leader_faults(row, EventKind::Fault(FaultKind::Crash)).first()?.outage_ns)
 }
 
 /// Returns the faults of one kind that hit only the leader, and whose outage no other event had a part in.
-pub(super) fn leader_faults(row: &Row, kind: EventKind) -> Vec<LeaderFault<'_>> {
+pub(super) fn leader_faults(row: &ScenarioResult, kind: EventKind) -> Vec<LeaderFault<'_>> {
     let mut all = Vec::new();
     for (episode, found) in measured_episodes(row) {
         let Some(longest_ns) = episode_metric(found, metric::UNAVAILABILITY_NS) else { continue };

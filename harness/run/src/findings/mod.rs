@@ -28,11 +28,10 @@ use rules::{
     unbatched,
 };
 
-use consensus_bench_data::results::{Bottleneck, Change, Confidence};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Bottleneck, Change, Confidence, ScenarioResult};
 
 /// Returns the bottlenecks of a result, the most severe first. If the generator fell behind, only that is reported.
-pub fn bottlenecks(row: &Row, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
+pub fn bottlenecks(row: &ScenarioResult, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
     let mut found: Vec<Bottleneck> =
         findings(row, descriptor, &Background::default()).iter().map(Finding::bottleneck).collect();
     // The sort is stable, so findings of equal severity stay in the order of the rules.
@@ -42,7 +41,11 @@ pub fn bottlenecks(row: &Row, descriptor: Option<&Descriptor>) -> Vec<Bottleneck
 
 /// Returns the findings for a row. Of several findings with the same rule and change, only the one with the highest
 /// impact is kept.
-pub fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Background) -> Vec<Finding> {
+pub fn findings(
+    row: &ScenarioResult,
+    descriptor: Option<&Descriptor>,
+    background: &Background,
+) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::new();
     let facts = Facts::from_row(row, descriptor, background);
     let of_row = [quota_exhausted(row), stalled_leader(row), idle_after_failure(row)].into_iter().flatten();

@@ -1,8 +1,7 @@
 //! Derives a cluster's behaviour during a measurement from observations of its state.
 
-use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{ClusterConduct, ReplicaConduct, TimingUsed};
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::load::PhaseRecord;
 use protocol_core::{Floors, MessageKind, Observation, ReplicaId, SimulationSpec, Timing};
 
@@ -71,11 +70,10 @@ impl LinkTimes {
     }
 
     /// Returns the link times of a real-time cluster, whose links are equal and whose clients are beside the leader.
-    pub fn of_scenario(plan: &impl ToInner<Plan>, floors: &Floors) -> Self {
-        let plan = &*plan.to_inner();
-        let one_way_ns = (plan.network.delay_ms + plan.network.jitter_ms / 2.0) * 1e6;
+    pub fn of_scenario(scenario: &Scenario, floors: &Floors) -> Self {
+        let one_way_ns = (scenario.network.delay_ms + scenario.network.jitter_ms / 2.0) * 1e6;
         LinkTimes {
-            round_trip_ns_max: 2.0 * (plan.network.delay_ms + plan.network.jitter_ms) * 1e6,
+            round_trip_ns_max: 2.0 * (scenario.network.delay_ms + scenario.network.jitter_ms) * 1e6,
             consensus_floor_ns: Some(floors.delays * one_way_ns),
             client_round_trip_ns: 0.0,
         }
@@ -115,7 +113,7 @@ pub fn conduct(
 /// replicas have no counters and are only polled occasionally for their progress.
 pub fn conduct_of_phase(
     record: &PhaseRecord,
-    plan: &Plan,
+    scenario: &Scenario,
     floors: &Floors,
     timing: Timing,
 ) -> Option<ClusterConduct> {
@@ -126,7 +124,7 @@ pub fn conduct_of_phase(
     }
     let mut looks = LagSums::default();
     record.intervals.iter().for_each(|block| looks.take(&block.observed.1));
-    let links = LinkTimes::of_scenario(plan, floors);
+    let links = LinkTimes::of_scenario(scenario, floors);
     Some(conduct((&first.observed.0, &last.observed.1), &looks, timing, links))
 }
 

@@ -1,12 +1,10 @@
 //! Metrics relative to the latency target: throughput, steadiness, the breaking point and recovery.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{
-    CurvePoint, Interval, Knee, KneeLimit, Metric, PhaseResult, ThroughputSummary,
+    CurvePoint, Interval, Knee, KneeLimit, Metric, PhaseResult, ScenarioResult, ThroughputSummary,
 };
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{PhaseKind, Target};
+use consensus_bench_data::scenario::{PhaseKind, Scenario, Target};
 
 /// An interval counts as recovered if its p99 is within this factor of the steady p99.
 const RECOVERED_P99_FACTOR: f64 = 1.1;
@@ -19,10 +17,10 @@ const SETTLED_TAIL_DIVISOR: usize = 4;
 const STEADY_P99_QUANTILE: f64 = 0.9;
 
 /// Adds the metrics that depend on several phases: the throughput summary, the breaking point and the recovery time.
-pub fn derived_metrics(plan: &Plan, knee: Option<(Knee, Vec<CurvePoint>)>, row: &mut Row) {
+pub fn derived_metrics(scenario: &Scenario, knee: Option<(Knee, Vec<CurvePoint>)>, row: &mut ScenarioResult) {
     if let Some((knee, curve)) = knee {
         let intervals: Vec<Interval> = row.measured_intervals().copied().collect();
-        let summary = throughput_summary(&intervals, &plan.target, knee, curve);
+        let summary = throughput_summary(&intervals, &scenario.target, knee, curve);
         row.metrics.extend(summary_metrics(&summary));
         row.throughput = Some(summary);
     }
@@ -30,8 +28,8 @@ pub fn derived_metrics(plan: &Plan, knee: Option<(Knee, Vec<CurvePoint>)>, row: 
     for phase in &row.phases {
         let before = row.phases.iter().take_while(|other| !std::ptr::eq(*other, phase));
         found.push(match phase.phase {
-            PhaseKind::Stress => breaking_point(&phase.intervals, &plan.target),
-            PhaseKind::Recovery => recovery(phase, steady_p99(before), &plan.target),
+            PhaseKind::Stress => breaking_point(&phase.intervals, &scenario.target),
+            PhaseKind::Recovery => recovery(phase, steady_p99(before), &scenario.target),
             _ => None,
         });
     }
@@ -49,14 +47,14 @@ pub fn meets_target(interval: &Interval, target: &Target) -> bool {
 
 /// Returns how long the stress phase missed the latency target at its end, if it did. This determines the size of the
 /// backlog.
-pub fn overloaded_ns(row: &Row) -> Option<f64> {
+pub fn overloaded_ns(row: &ScenarioResult) -> Option<f64> {
     let intervals = &row.phases.iter().find(|phase| phase.phase == PhaseKind::Stress)?.intervals;
-    let missed = intervals.iter().rev().take_while(|interval| !meets_target(interval, &row.plan.target));
+    let missed = intervals.iter().rev().take_while(|interval| !meets_target(interval, &row.scenario.target));
     missed.map(|interval| interval.duration_s * 1e9).reduce(|sum, ns| sum + ns)
 }
 
 /// Returns whether a row has a stress phase whose whole load was sent, and met the latency target.
-pub fn outlasted_stress(row: &Row) -> bool {
+pub fn outlasted_stress(row: &ScenarioResult) -> bool {
     let stress = row.phases.iter().find(|phase| phase.phase == PhaseKind::Stress);
     row.metric(metric::BREAKING_POINT_PER_S).is_none()
         && stress.is_some_and(|stress| stress.intervals.iter().all(Interval::was_sent))

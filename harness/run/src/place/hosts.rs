@@ -17,17 +17,9 @@ const REMOTE_PROGRAM: &str = "CONSENSUS_BENCH_REMOTE_PROGRAM";
 /// The time in which ssh, Slurm or Kubernetes must tell the name or the address of a host.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the [`HOSTS`] variable and its value for a child process.
-pub fn hosts_for_children() -> Option<(&'static str, String)> {
-    Some((HOSTS, selected_host_list(None)?))
-}
-
-/// Returns the first host list that is set: the plan's, the program's or the environment's.
+/// Returns the first host list that is set: the scenario's or the environment's.
 fn selected_host_list(planned: Option<&str>) -> Option<String> {
-    let list = planned
-        .map(String::from)
-        .or(super::released::registered_placement("").hosts)
-        .or_else(|| std::env::var(HOSTS).ok());
+    let list = planned.map(String::from).or_else(|| std::env::var(HOSTS).ok());
     list.filter(|list| !list.trim().is_empty())
 }
 
@@ -36,7 +28,7 @@ pub(super) fn remote_program_path() -> String {
     consensus_bench_process::caller::variable(REMOTE_PROGRAM).unwrap_or_else(here)
 }
 
-/// Returns the hosts of a place. `planned` is the plan's host list.
+/// Returns the hosts of a place. `planned` is the scenario's host list.
 pub(crate) fn resolve(place: Place, planned: Option<&str>) -> io::Result<Vec<HostSpec>> {
     let names = match (place, selected_host_list(planned)) {
         (Place::Processes, _) => return Ok(vec![HostSpec::here()]),

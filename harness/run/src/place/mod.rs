@@ -2,7 +2,6 @@
 //! in one process each, and `raft-rs@ssh` on other hosts.
 
 pub(crate) mod hosts;
-pub(crate) mod released;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -12,8 +11,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
 
-use consensus_bench_data::plan::Placement;
-use consensus_bench_data::scenario::DiskTrouble;
+use consensus_bench_data::scenario::{DiskTrouble, Placement};
 use consensus_bench_process::child;
 use protocol_core::{Descriptor, Protocol, Settings};
 use protocol_live::{Agent, Assignment, Distributed, PROXY, Server, Start, Talk, out_of_reach};
@@ -23,14 +21,13 @@ use serde_json::json;
 pub use consensus_bench_data::scenario::Place;
 pub use consensus_bench_process::child::PROGRAMS;
 
-pub use consensus_bench_data::plan::use_hosts;
-pub use hosts::{HOSTS, hosts_for_children};
+pub use hosts::HOSTS;
 pub use protocol_live::{Heard, Overheard, Unknown};
 
 /// The environment variable that holds this program's original arguments as JSON, after it has consumed some of them
 /// and re-executed itself.
 pub const ARGUMENTS: &str = "CONSENSUS_BENCH_ARGUMENTS";
-/// Wraps the named protocol so that it runs at `place`, on the plan's `hosts`.
+/// Wraps the named protocol so that it runs at `place`, on the scenario's `hosts`.
 pub(crate) fn protocol_at(
     place: Place,
     hosts: Option<String>,

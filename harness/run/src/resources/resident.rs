@@ -2,8 +2,7 @@
 //! touched or not.
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{MemoryLevel, Resource};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{MemoryLevel, Resource, ScenarioResult};
 
 /// Returns the resident bytes of data after making the allocator release its free pages. Later allocations would otherwise
 /// reuse those pages and appear to cost nothing.
@@ -22,7 +21,7 @@ pub(crate) fn use_small_pages() {
 }
 
 /// Removes the resident memory from a row whose process may have run other rows, and all that follows from it.
-pub(crate) fn without_resident_memory(mut row: Row) -> Row {
+pub(crate) fn without_resident_memory(mut row: ScenarioResult) -> ScenarioResult {
     let mut of_process =
         vec![metric::RSS_BYTES_MAX, metric::RSS_BYTES_ADDED, metric::RESIDENT_BYTES_PER_GROUP];
     if let Some(resources) = &mut row.resources {

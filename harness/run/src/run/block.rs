@@ -5,10 +5,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::results::Safety;
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{Hooks, Phase, PhaseKind};
+use consensus_bench_data::results::{Safety, ScenarioResult};
+use consensus_bench_data::scenario::{Hooks, Phase, PhaseKind, Scenario, Work};
 use consensus_bench_load::ledger::{Summary, Tally};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_stats::median;
@@ -118,8 +116,8 @@ impl MeasuredBlock {
 }
 
 /// Launches a cluster with its closed loop and waits for the first commit, which implies a leader.
-pub fn launch_serving(job: &Job, plan: &Plan, folder: &Path) -> Result<ClosedStage, RunError> {
-    let closed = ClosedStage::start(job, plan, folder)?;
+pub fn launch_serving(job: &Job, scenario: &Scenario, folder: &Path) -> Result<ClosedStage, RunError> {
+    let closed = ClosedStage::start(job, scenario, folder)?;
     closed.round(1, 1, job.limits.start)?;
     Ok(closed)
 }
@@ -163,7 +161,7 @@ pub fn measure_open(
     warm_up: Duration,
     length: Duration,
     folder: &Path,
-) -> Result<Row, RunError> {
+) -> Result<ScenarioResult, RunError> {
     let phase = |kind, time: Duration| Phase {
         kind,
         duration_s: time.as_secs_f64(),
@@ -171,14 +169,14 @@ pub fn measure_open(
         rate_per_s,
         ramp: None,
     };
-    let plan = Plan {
+    let scenario = Scenario {
         work: Work::Load,
         phases: vec![phase(PhaseKind::WarmUp, warm_up), phase(PhaseKind::Steady, length)],
         // Hooks run only for runs whose results are kept.
         hooks: Hooks::default(),
-        ..job.plan.clone()
+        ..job.scenario.clone()
     };
-    complete(job.with_plan(plan).run_sleeping(folder, &Progress::default()))
+    complete(job.with_scenario(scenario).run_sleeping(folder, &Progress::default()))
 }
 
 /// Turns the violations of a safety check into an error.

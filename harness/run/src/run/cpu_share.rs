@@ -1,12 +1,11 @@
 //! The share of its machine that a cluster uses. The machine's own counters would include every other program.
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::Metric;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Metric, ScenarioResult};
 
 /// Returns the CPU time of all replicas as a share of their hosts' cores, or of `cores_here` if they run on this
 /// machine. Returns `None` unless resources were sampled.
-pub(super) fn cluster_cpu_share(row: &Row, cores_here: usize) -> Option<Metric> {
+pub(super) fn cluster_cpu_share(row: &ScenarioResult, cores_here: usize) -> Option<Metric> {
     row.resources.as_ref()?;
     let cpu = row.metric(metric::CPU_NS_PER_COMMIT)?;
     let rate = row.metric(metric::THROUGHPUT_PER_S)?;
@@ -27,7 +26,7 @@ mod tests {
 
     #[test]
     fn a_cluster_is_charged_with_its_own_cpu_time_on_its_own_hosts() {
-        let mut result = files::sample_run().rows.remove(0);
+        let mut result = files::sample_run().results.remove(0);
         let metric = |name: &str, value| Metric::measured(&Key::parse(name), value, None, 1);
         result.metrics = vec![
             metric("cpu_ns_per_commit", 25_000.0),

@@ -1,4 +1,4 @@
-//! Estimates how long a job takes on an idle machine: the times of its plan, its cluster's [`Waiting`], and computing at the
+//! Estimates how long a job takes on an idle machine: the times of its scenario, its cluster's [`Waiting`], and computing at the
 //! protocol's [`Speed`].
 
 mod speed;
@@ -6,8 +6,10 @@ mod waiting;
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::plan::{Clock, Episode, Lifespan, Plan, Work};
-use consensus_bench_data::scenario::{ExactPlan, FaultTarget, KneeSearch, PhaseKind, StorageConfig, Sweep};
+use consensus_bench_data::scenario::{
+    Clock, Episode, ExactPlan, FaultTarget, KneeSearch, Lifespan, PhaseKind, Scenario, StorageConfig, Sweep,
+    Work,
+};
 use protocol_core::Order;
 
 use super::events;
@@ -31,7 +33,7 @@ const STRESS_SHARE: f64 = 0.6;
 const LIFE_FACTOR: f64 = 2.0;
 const REAL_TIME_FACTOR: f64 = 1.4;
 const LOG_FACTOR: f64 = 1.8;
-/// The time by which a cycle outlasts its plan: the fault's offset, the election and the catch-up.
+/// The time by which a cycle outlasts its scenario: the fault's offset, the election and the catch-up.
 const RECOVERY_S: f64 = 0.25;
 /// The response times that a recovery takes on top of that.
 const RESPONSES_PER_RECOVERY: f64 = 4.0;
@@ -67,8 +69,8 @@ pub struct Estimator {
 impl Estimator {
     /// Returns the seconds that a job takes.
     pub fn job_s(&mut self, job: &Job) -> f64 {
-        let plan = &job.plan;
-        match &plan.work {
+        let scenario = &job.scenario;
+        match &scenario.work {
             Work::Load | Work::Latency => self.load_s(job),
             Work::Resources => self.load_s(job) + self.start_s(job) + OWN_HEAP_S,
             Work::Throughput(search) => self.throughput_s(job, search),
@@ -78,13 +80,13 @@ impl Estimator {
             Work::LongLife(span) => self.life_s(job, *span),
             Work::FixedWork(work) => {
                 self.start_s(job)
-                    + fixed_work::usual_s(*work, plan.clients, |clients| self.commit_s(job, clients))
+                    + fixed_work::usual_s(*work, scenario.clients, |clients| self.commit_s(job, clients))
             }
             Work::Path => self.path_s(job),
             Work::Events { .. } => {
                 let runs =
-                    |one: &&Episode| matches!(events::refusal(job, plan.placement.place, one), Ok(None));
-                plan.episodes().iter().filter(runs).map(|episode| self.episode_s(job, episode)).sum()
+                    |one: &&Episode| matches!(events::refusal(job, scenario.placement.place, one), Ok(None));
+                scenario.episodes().iter().filter(runs).map(|episode| self.episode_s(job, episode)).sum()
             }
         }
     }
@@ -106,37 +108,38 @@ impl Estimator {
 
     /// Returns the seconds from one commit to the next in a closed loop in real time.
     pub fn commit_s(&mut self, job: &Job, clients: usize) -> f64 {
-        let factor = if job.plan.storage == StorageConfig::Wal { LOG_FACTOR } else { 1.0 };
-        let computing_s = REAL_TIME_FACTOR * factor * self.speed(job).commit_s(job.plan.replicas, clients);
+        let factor = if job.scenario.storage == StorageConfig::Wal { LOG_FACTOR } else { 1.0 };
+        let computing_s =
+            REAL_TIME_FACTOR * factor * self.speed(job).commit_s(job.scenario.replicas, clients);
         computing_s + self.waiting(job, clients).commit_s
     }
 
     fn speed(&mut self, job: &Job) -> Speed {
-        let key = format!("{} {:?} {}", job.name, job.settings, job.plan.payload_bytes);
+        let key = format!("{} {:?} {}", job.name, job.settings, job.scenario.payload_bytes);
         *self.speeds.entry(key).or_insert_with(|| Speed::of(job))
     }
 
     fn waiting(&mut self, job: &Job, clients: usize) -> Waiting {
-        let has_log = job.plan.storage == StorageConfig::Wal;
+        let has_log = job.scenario.storage == StorageConfig::Wal;
         let flush_s = if has_log { *self.flush_s.get_or_insert_with(measure_flush_s) } else { 0.0 };
         Waiting::of(job, clients, flush_s)
     }
 
     /// Returns the seconds of a cluster with its phases, until the last request is answered or has timed out.
     fn load_s(&mut self, job: &Job) -> f64 {
-        let plan = &job.plan;
-        let Some(last) = plan.phases.last() else { return self.start_s(job) };
-        let timeout_s = plan.timeout().as_secs_f64();
-        let most_open = ((last.rate_per_s * timeout_s) as usize).min(plan.max_in_flight).max(1);
+        let scenario = &job.scenario;
+        let Some(last) = scenario.phases.last() else { return self.start_s(job) };
+        let timeout_s = scenario.timeout().as_secs_f64();
+        let most_open = ((last.rate_per_s * timeout_s) as usize).min(scenario.max_in_flight).max(1);
         let utilisation = last.rate_per_s * self.commit_s(job, most_open);
         let backlog_s = (utilisation - 1.0).max(0.0) * last.duration_s;
-        self.start_s(job) + phases_s(plan) + (self.commit_s(job, 1) + backlog_s).min(timeout_s)
+        self.start_s(job) + phases_s(scenario) + (self.commit_s(job, 1) + backlog_s).min(timeout_s)
     }
 
     fn sweep_s(&mut self, job: &Job, plan: &Sweep) -> f64 {
         let mut seconds = 0.0;
         for &replicas in &plan.replicas {
-            let sized = job.with_plan(Plan { replicas, ..job.plan.clone() });
+            let sized = job.with_scenario(Scenario { replicas, ..job.scenario.clone() });
             seconds += sweep::passes(job, plan) as f64 * self.start_s(&sized);
             for &clients in &plan.clients {
                 seconds += sweep::cell_s(job, plan, clients, self.commit_s(&sized, clients));
@@ -146,7 +149,7 @@ impl Estimator {
     }
 
     fn throughput_s(&mut self, job: &Job, search: &KneeSearch) -> f64 {
-        let warm_ups = job.plan.phases.iter().filter(|phase| phase.kind == PhaseKind::WarmUp);
+        let warm_ups = job.scenario.phases.iter().filter(|phase| phase.kind == PhaseKind::WarmUp);
         let fresh_cluster_s = self.start_s(job) + warm_ups.map(|phase| phase.duration_s).sum::<f64>();
         // Each probe waits for its last answers.
         let response_s = self.commit_s(job, 1);
@@ -175,8 +178,8 @@ impl Estimator {
     }
 
     fn groups_s(&mut self, job: &Job, counts: &[u64]) -> f64 {
-        let group_s = COMMITS_PER_GROUP * self.speed(job).commit_s(job.plan.replicas, 1);
-        let Waiting { start_s, commit_s } = self.waiting(job, job.plan.clients);
+        let group_s = COMMITS_PER_GROUP * self.speed(job).commit_s(job.scenario.replicas, 1);
+        let Waiting { start_s, commit_s } = self.waiting(job, job.scenario.clients);
         let waiting_s = start_s + (MAX_BUSY_COMMANDS as f64 * commit_s).min(MAX_BUSY_DURATION.as_secs_f64());
         // The largest counts are first tried with fewer groups, and slow protocols are busy for longer.
         counts
@@ -190,14 +193,14 @@ impl Estimator {
     fn life_s(&mut self, job: &Job, span: Lifespan) -> f64 {
         let commands = span.commands.or(default_commands(job).ok()).unwrap_or(Lifespan::USUAL_COMMANDS);
         if job.has_simulated_life() {
-            let commit_s = self.speed(job).commit_s(job.plan.replicas, MANY_CLIENTS);
+            let commit_s = self.speed(job).commit_s(job.scenario.replicas, MANY_CLIENTS);
             return LIVES as f64 * (LIFE_FACTOR * commands as f64 * commit_s).min(span.limit_s);
         }
         let life_s = (commands as f64 * self.commit_s(job, LIFE_CLIENTS)).min(span.limit_s);
         self.start_s(job) + RESPONSES_BEFORE_LIFE * self.commit_s(job, 1) + life_s
     }
 
-    /// Returns the seconds by which a cycle in real time outlasts its plan, because it waits for answers or for an election.
+    /// Returns the seconds by which a cycle in real time outlasts its scenario, because it waits for answers or for an election.
     fn recovery_s(&mut self, job: &Job, episode: &Episode) -> f64 {
         let strikes_leader = episode.events.iter().any(|event| event.target == Some(FaultTarget::Leader));
         let election_s = if strikes_leader { job.timing().election_min.as_secs_f64() } else { 0.0 };
@@ -210,9 +213,11 @@ impl Estimator {
         let cycle_s = episode.cycle_s() + RECOVERY_S;
         let each_s = match episode.load.clock {
             Clock::Real => {
-                let link_s = job.plan.network.bandwidth_bytes_per_s.map_or(0.0, |rate| state_bytes / rate);
+                let link_s =
+                    job.scenario.network.bandwidth_bytes_per_s.map_or(0.0, |rate| state_bytes / rate);
                 let may_lose = job.protocol.descriptor().order == Order::Set;
-                let timeout_s = if may_lose { LOSING_SHARE * job.plan.timeout().as_secs_f64() } else { 0.0 };
+                let timeout_s =
+                    if may_lose { LOSING_SHARE * job.scenario.timeout().as_secs_f64() } else { 0.0 };
                 let state_s = state_bytes / REAL_STATE_BYTES_PER_S;
                 self.start_s(job)
                     + cycle_s
@@ -233,8 +238,8 @@ impl Estimator {
 }
 
 fn cluster_s(job: &Job) -> f64 {
-    let is_slow = is_server(&*job.protocol) && job.plan.placement.place.is_none();
-    if is_slow || job.plan.placement.hosts.is_some() {
+    let is_slow = is_server(&*job.protocol) && job.scenario.placement.place.is_none();
+    if is_slow || job.scenario.placement.hosts.is_some() {
         SERVER_CLUSTER_S
     } else if job.protocol.descriptor().order == Order::Set {
         GOSSIP_CLUSTER_S
@@ -243,14 +248,14 @@ fn cluster_s(job: &Job) -> f64 {
     }
 }
 
-fn phases_s(plan: &Plan) -> f64 {
+fn phases_s(scenario: &Scenario) -> f64 {
     let share = |kind, has_ramp| if kind == PhaseKind::Stress && has_ramp { STRESS_SHARE } else { 1.0 };
-    plan.phases.iter().map(|phase| share(phase.kind, phase.ramp.is_some()) * phase.duration_s).sum()
+    scenario.phases.iter().map(|phase| share(phase.kind, phase.ramp.is_some()) * phase.duration_s).sum()
 }
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
     use consensus_bench_load::reference::REFERENCE;
 
     use super::*;
@@ -262,11 +267,11 @@ mod tests {
     fn every_built_in_scenario_has_an_estimate_and_waiting_follows_its_plan() {
         let suite = Suite::default();
         let mut estimator = Estimator::default();
-        for plan in Plans::of_profile("quick").unwrap().all {
-            let job = job_of(suite.get(REFERENCE).unwrap(), &plan, Limits::default());
+        for scenario in Scenarios::of_profile("quick").unwrap().all {
+            let job = job_of(suite.get(REFERENCE).unwrap(), &scenario, Limits::default());
             let seconds = estimator.job_s(&job);
-            assert!(seconds.is_finite() && (seconds > 0.0 || job.refusal().is_some()), "{}", plan.name);
-            if plan.name == "low_load" {
+            assert!(seconds.is_finite() && (seconds > 0.0 || job.refusal().is_some()), "{}", scenario.name);
+            if scenario.name == "low_load" {
                 assert!(seconds >= 3.5 + LIBRARY_CLUSTER_S, "{seconds}");
             }
         }

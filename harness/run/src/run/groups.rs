@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{CpuTimes, free_memory_bytes, reservable_memory_bytes};
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::results::{Metric, Outcome, Safety};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Metric, Outcome, Safety, ScenarioResult};
 use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::interrupt;
@@ -48,7 +47,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns the reason why a job cannot run in groups, or `None` if it can.
 pub(super) fn refusal(job: &Job) -> Option<&'static str> {
-    let scenario = &job.plan;
+    let scenario = &job.scenario;
     let is_plain = scenario.network == NetworkConfig::default() && scenario.storage == StorageConfig::Memory;
     if job.protocol.descriptor().order == Order::Set {
         return Some("gossip is not run in groups");
@@ -70,7 +69,12 @@ pub(super) fn estimate_memory(job: &Job, count: u64) -> Result<f64, String> {
 }
 
 /// Measures each number of groups. If a number does not fit this machine, only the needs of one group are reported.
-pub(super) fn run(job: &Job, counts: &[u64], progress: &Progress, row: &mut Row) -> Result<(), RunError> {
+pub(super) fn run(
+    job: &Job,
+    counts: &[u64],
+    progress: &Progress,
+    row: &mut ScenarioResult,
+) -> Result<(), RunError> {
     let mut waited = Vec::new();
     for &count in counts {
         if interrupt::requested() {
@@ -132,7 +136,7 @@ struct GroupEstimate {
 impl<'a> Groups<'a> {
     /// Launches the first group.
     fn launch(job: &'a Job) -> Result<Self, RunError> {
-        let spec = job.launch_spec(&job.plan, Path::new(""))?;
+        let spec = job.launch_spec(&job.scenario, Path::new(""))?;
         let host = Host::launch(job.protocol.clone(), spec, job.limits.start)?;
         let mut groups = Groups {
             job,
@@ -152,7 +156,7 @@ impl<'a> Groups<'a> {
     fn grow_to(&mut self, count: usize) -> Result<(), RunError> {
         let Groups { job, clusters, loops, host, .. } = self;
         let protocol = job.protocol.clone();
-        let spec = job.launch_spec(&job.plan, Path::new(""))?;
+        let spec = job.launch_spec(&job.scenario, Path::new(""))?;
         let new = clusters.len()..count;
         let launching = async move {
             let mut launched = Vec::new();
@@ -264,7 +268,7 @@ impl<'a> Groups<'a> {
         let (busy, idle) = self.host.call(
             "work of a group",
             STEP_TIMEOUT,
-            run_busy_and_idle(self.loops.clone(), self.job.plan.clients),
+            run_busy_and_idle(self.loops.clone(), self.job.scenario.clients),
         )??;
         metrics.extend(
             [
@@ -386,7 +390,7 @@ fn percentiles([p50, p99]: [&Key; 2], requests: &Tally) -> Vec<Metric> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
     use consensus_bench_load::reference::REFERENCE;
 
     use super::*;
@@ -397,8 +401,8 @@ mod tests {
     #[test]
     fn groups_that_would_starve_are_not_launched() {
         assert!(would_starve(0.4, 0.8) && !would_starve(0.4, 0.3));
-        let plan = Plans::of_profile("quick").unwrap().take("groups").unwrap();
-        let job = job_of(Suite::default().get(REFERENCE).unwrap(), &plan, Limits::default());
+        let scenario = Scenarios::of_profile("quick").unwrap().take("groups").unwrap();
+        let job = job_of(Suite::default().get(REFERENCE).unwrap(), &scenario, Limits::default());
         let mut groups = Groups::launch(&job).unwrap();
         assert_eq!(groups.launch_all(3, 0.0, &Progress::default()).unwrap(), None);
         let starved = groups.launch_all(5, 1.0, &Progress::default()).unwrap();

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use consensus_bench_data::machine::file_system::in_memory;
 use consensus_bench_data::metric::{self, Kind};
-use consensus_bench_data::plan::{Episode, Lifespan, Work};
-use consensus_bench_data::results::{ExactResult, FaultResult, Metric, NO_OP, Outcome};
-use consensus_bench_data::row::{Record, Row};
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::results::{
+    ExactResult, FaultResult, Metric, NO_OP, Outcome, Record, ScenarioResult,
+};
+use consensus_bench_data::scenario::{Episode, Lifespan, StorageConfig, Work};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::Progress;
@@ -33,8 +33,8 @@ use crate::resources::without_resident_memory;
 impl Job {
     /// Runs the job, writing histograms and logs to `folder`. Every failure, including a panic of the adapter, is
     /// reported in the outcome, and the cluster is always stopped.
-    pub fn run(&self, folder: &Path, progress: &Progress) -> Row {
-        if self.plan.work.is_virtual() {
+    pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
+        if self.scenario.work.is_virtual() {
             isolated(&*self.protocol, || self.run_on_this_thread(folder, progress))
         } else if !self.reads_memory_of_its_process() {
             self.run_on_this_thread(folder, progress)
@@ -48,16 +48,16 @@ impl Job {
     /// Returns whether the row has the resident memory of the process that runs it, which therefore must be fresh.
     fn reads_memory_of_its_process(&self) -> bool {
         self.is_in_this_process()
-            && matches!(self.plan.work, Work::Resources | Work::Throughput(_) | Work::Groups { .. })
+            && matches!(self.scenario.work, Work::Resources | Work::Throughput(_) | Work::Groups { .. })
     }
 
-    pub(crate) fn run_on_this_thread(&self, folder: &Path, progress: &Progress) -> Row {
-        self.run_guarded(folder, |result, record| match &self.plan.work {
+    pub(crate) fn run_on_this_thread(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
+        self.run_guarded(folder, |result, record| match &self.scenario.work {
             Work::Groups { counts } => groups::run(self, counts, progress, result),
             Work::Events { .. } => events::run(
                 self,
-                self.plan.placement.place,
-                &self.plan.episodes(),
+                self.scenario.placement.place,
+                &self.scenario.episodes(),
                 folder,
                 progress,
                 result,
@@ -80,13 +80,18 @@ impl Job {
 
     /// Runs the job with threads that sleep between requests, as they did when costs and noise were
     /// calibrated.
-    pub fn run_sleeping(&self, folder: &Path, progress: &Progress) -> Row {
+    pub fn run_sleeping(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
         Job { may_spin: false, ..self.clone() }.run(folder, progress)
     }
 
     /// Runs the job's load phases or its fixed work, taking turns with other loads.
-    pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>, progress: &Progress) -> Row {
-        self.run_guarded(folder, |result, _| match self.plan.work {
+    pub fn run_in_turns(
+        &self,
+        folder: &Path,
+        turns: Box<dyn Turns + Send>,
+        progress: &Progress,
+    ) -> ScenarioResult {
+        self.run_guarded(folder, |result, _| match self.scenario.work {
             Work::FixedWork(work) => {
                 real_time::fixed_work::run(self, work, Some(turns), folder, progress, result)
             }
@@ -101,8 +106,8 @@ impl Job {
         folder: &Path,
         progress: &Progress,
         live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
-    ) -> Row {
-        let Work::LongLife(span) = self.plan.work else { return self.run(folder, progress) };
+    ) -> ScenarioResult {
+        let Work::LongLife(span) = self.scenario.work else { return self.run(folder, progress) };
         self.run_guarded(folder, |result, record| {
             life::run(self, span, folder, progress, live, result, record)
         })
@@ -114,9 +119,9 @@ impl Job {
         let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
         let is_refused = || matches!(try_launch(protocol, &smallest), Err(LaunchError::NotSimulated { .. }));
         // Virtual time has neither sockets nor a disk.
-        let scenario = &self.plan;
+        let scenario = &self.scenario;
         let is_plain = scenario.network == Default::default() && scenario.storage == StorageConfig::Memory;
-        matches!(self.plan.work, Work::LongLife(_))
+        matches!(self.scenario.work, Work::LongLife(_))
             && self.is_in_this_process()
             && is_plain
             && !catch_unwind(AssertUnwindSafe(is_refused)).unwrap_or(false)
@@ -125,7 +130,7 @@ impl Job {
     /// Returns whether the replicas and the generator are threads of this process.
     pub(crate) fn is_in_this_process(&self) -> bool {
         let is_library = !is_server(&*self.protocol) && !is_program(&*self.protocol);
-        is_library && self.plan.placement.place.is_none() && self.plan.placement.generators.is_none()
+        is_library && self.scenario.placement.place.is_none() && self.scenario.placement.generators.is_none()
     }
 
     /// Returns the reason why this job is refused, or `None` if it can run. A job is also refused if its numbers would
@@ -139,26 +144,28 @@ impl Job {
         }
     }
 
-    /// Returns a note if the plan has a limit that has no effect on this job.
+    /// Returns a note if the scenario has a limit that has no effect on this job.
     pub fn unused_limit_note(&self) -> Option<String> {
-        let plan = &self.plan;
-        let is_open = !matches!(&plan.work, Work::Exact(exact) if exact.rates_per_s.is_empty());
-        let is_lowered = plan.max_in_flight < consensus_bench_data::plan::Plan::named("").max_in_flight;
-        (plan.work.is_virtual() && is_open && is_lowered)
-            .then(|| format!("{}: `max_in_flight` has no effect in virtual time", plan.name))
+        let scenario = &self.scenario;
+        let is_open = !matches!(&scenario.work, Work::Exact(exact) if exact.rates_per_s.is_empty());
+        let is_lowered =
+            scenario.max_in_flight < consensus_bench_data::scenario::Scenario::named("").max_in_flight;
+        (scenario.work.is_virtual() && is_open && is_lowered)
+            .then(|| format!("{}: `max_in_flight` has no effect in virtual time", scenario.name))
     }
 
     fn find_refusal(&self) -> Result<Option<String>, RunError> {
         let protocol = &*self.protocol;
-        let is_placed = self.plan.placement.place.is_some() || self.plan.placement.generators.is_some();
-        if is_program(protocol) && (is_placed || matches!(self.plan.work, Work::Groups { .. })) {
+        let is_placed =
+            self.scenario.placement.place.is_some() || self.scenario.placement.generators.is_some();
+        if is_program(protocol) && (is_placed || matches!(self.scenario.work, Work::Groups { .. })) {
             let why = "a replica program runs as one cluster in one child process, without a place, generators or groups";
             return Ok(Some(why.into()));
         }
-        if self.plan.work.is_virtual() {
+        if self.scenario.work.is_virtual() {
             let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
             match try_launch(protocol, &smallest) {
-                Err(_) if self.plan.placement.place.is_some() && !is_server(protocol) => {
+                Err(_) if self.scenario.placement.place.is_some() && !is_server(protocol) => {
                     return Ok(Some("virtual time runs in this process: remove `place` or `--place`".into()));
                 }
                 Err(error @ LaunchError::NotSimulated { .. }) => return Err(error.into()),
@@ -168,7 +175,7 @@ impl Job {
         if let Some(why) = self.generators_refusal()? {
             return Ok(Some(why.into()));
         }
-        match &self.plan.work {
+        match &self.scenario.work {
             Work::Path => Ok(self.path_refusal().map(String::from)),
             Work::Groups { .. } => Ok(groups::refusal(self).map(String::from)),
             Work::Events { .. } if protocol.descriptor().name == NO_OP => Ok(Some(
@@ -185,11 +192,11 @@ impl Job {
     }
 
     fn generators_refusal(&self) -> Result<Option<&'static str>, RunError> {
-        Ok(if self.plan.placement.generators.is_none() {
+        Ok(if self.scenario.placement.generators.is_none() {
             None
-        } else if self.plan.placement.place.is_none() && !is_server(&*self.protocol) {
+        } else if self.scenario.placement.place.is_none() && !is_server(&*self.protocol) {
             Some("several generators need replicas in processes of their own: add `--place processes`")
-        } else if self.plan.phases.is_empty() {
+        } else if self.scenario.phases.is_empty() {
             // Only loads with phases use generators.
             None
         } else {
@@ -202,8 +209,8 @@ impl Job {
     fn events_refusal(&self) -> Result<Option<String>, RunError> {
         let mut first = None;
         let mut runs = false;
-        for episode in self.plan.episodes() {
-            let why = events::refusal(self, self.plan.placement.place, &episode)?;
+        for episode in self.scenario.episodes() {
+            let why = events::refusal(self, self.scenario.placement.place, &episode)?;
             let size = check_size(&self.protocol.descriptor(), episode.replicas());
             if let (None, Err(error)) = (&why, size) {
                 let name = &episode.name;
@@ -219,15 +226,15 @@ impl Job {
     }
 
     /// Returns the result for a caller that runs the job although it is refused.
-    fn refused_row(&self, why: String) -> Row {
+    fn refused_row(&self, why: String) -> ScenarioResult {
         let not_run = |episode: Episode| FaultResult {
             not_measured: Some(why.clone()),
             ..FaultResult::empty(episode.name, true)
         };
         let exact = ExactResult { not_simulated: Some(why.clone()), ..ExactResult::default() };
-        Row {
-            faults: self.plan.episodes().into_iter().map(not_run).collect(),
-            exact: self.plan.work.is_virtual().then_some(exact),
+        ScenarioResult {
+            faults: self.scenario.episodes().into_iter().map(not_run).collect(),
+            exact: self.scenario.work.is_virtual().then_some(exact),
             outcome: Outcome::Failed { reason: format!("not run: {why}") },
             ..self.blank()
         }
@@ -236,8 +243,8 @@ impl Job {
     fn run_guarded(
         &self,
         folder: &Path,
-        measure: impl FnOnce(&mut Row, &mut Record) -> Result<(), RunError>,
-    ) -> Row {
+        measure: impl FnOnce(&mut ScenarioResult, &mut Record) -> Result<(), RunError>,
+    ) -> ScenarioResult {
         if let Some(why) = self.refusal() {
             return self.refused_row(why);
         }
@@ -265,7 +272,7 @@ impl Job {
             },
         }
         if !has_panicked && let Outcome::Failed { reason } = &mut result.outcome {
-            reason.push_str(hint_after_failure(&self.plan));
+            reason.push_str(hint_after_failure(&self.scenario));
         }
         if let Some(first) = result.safety.violations.first_mut() {
             if let Outcome::Failed { reason } = &result.outcome {
@@ -278,7 +285,7 @@ impl Job {
             Outcome::Completed | Outcome::Interrupted => {}
         }
         result.disturbed.extend(self.in_memory_log_warning(folder));
-        let is_real = result.outcome == Outcome::Completed && !self.plan.work.is_virtual();
+        let is_real = result.outcome == Outcome::Completed && !self.scenario.work.is_virtual();
         // Outages are shown beside the election timeout, in real and virtual time, and even if other faults failed.
         if is_real || result.faults.iter().any(|fault| !fault.metrics.is_empty()) {
             result.metrics.extend(self.own_election_window());
@@ -287,19 +294,19 @@ impl Job {
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             result.metrics.extend(cluster_cpu_share(&result, cores));
         }
-        if is_real || self.plan.work == Work::Path {
+        if is_real || self.scenario.work == Work::Path {
             let is_piped = is_program(&*self.protocol);
             result.metrics.extend(is_piped.then(|| Metric::measured(metric::THROUGH_PIPE, 1.0, None, 1)));
         }
         if is_server(&*self.protocol) {
             self.remove_unmeasured_metrics(&mut result);
         }
-        Row { record, served_nothing, ..result }
+        ScenarioResult { record, served_nothing, ..result }
     }
 
     /// Removes metrics that are not measured for servers. Log bytes and the stages of a request are never known, and
     /// flushes only on request.
-    fn remove_unmeasured_metrics(&self, row: &mut Row) {
+    fn remove_unmeasured_metrics(&self, row: &mut ScenarioResult) {
         let counts_flushes = self.settings.get(COUNT_FLUSHES.name).is_some_and(|flag| *flag != 0.0);
         let is_counted = |metric: &Metric| match &metric.key {
             key if [metric::SYNCS_PER_S, metric::SYNCS_PER_COMMIT].contains(&key) => counts_flushes,
@@ -322,8 +329,8 @@ impl Job {
 
     /// Returns a warning if the logs are on an in-memory file system, where flushes cost nothing.
     fn in_memory_log_warning(&self, folder: &Path) -> Option<String> {
-        let scenario = &self.plan;
-        let writes = scenario.storage == StorageConfig::Wal && !self.plan.work.is_virtual();
+        let scenario = &self.scenario;
+        let writes = scenario.storage == StorageConfig::Wal && !self.scenario.work.is_virtual();
         let kind = in_memory(folder).filter(|_| writes)?;
         Some(format!(
             "logs are on {kind}, which is in memory, so an fsync costs nothing: set CONSENSUS_BENCH_HOME to a \
@@ -334,7 +341,7 @@ impl Job {
 
 /// Removes the numbers of a run that was unsafe or did not finish. The faults keep theirs, because each had its own
 /// cluster and safety check, which another fault's failure does not invalidate.
-fn withhold_all_but_faults(row: &mut Row) {
+fn withhold_all_but_faults(row: &mut ScenarioResult) {
     let faults = std::mem::take(&mut row.faults);
     row.withhold();
     row.metrics = fault_metrics_of_scenario(&faults);

@@ -6,8 +6,7 @@ use std::process::Command;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::Progress;
@@ -42,7 +41,7 @@ pub struct JobPart {
 /// A child's final answer: the parts of a row that its job does not determine.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct JobResponse {
-    result: Row,
+    result: ScenarioResult,
     served_nothing: bool,
 }
 
@@ -52,7 +51,7 @@ pub struct JobProcess<'a> {
     takes_turns: bool,
     progress: Progress,
     process: Option<InteractiveChild>,
-    row: Option<Row>,
+    row: Option<ScenarioResult>,
 }
 
 impl<'a> JobProcess<'a> {
@@ -62,7 +61,7 @@ impl<'a> JobProcess<'a> {
     }
 
     /// Runs a job from start to end. A failure of the child is recorded in the row.
-    pub(super) fn run(job: &'a Job, folder: &Path, progress: &Progress) -> Row {
+    pub(super) fn run(job: &'a Job, folder: &Path, progress: &Progress) -> ScenarioResult {
         let mut process = Self::start(job, folder, progress.clone(), false);
         process.wait();
         process.take_row().unwrap_or_else(|| job.blank())
@@ -83,7 +82,7 @@ impl<'a> JobProcess<'a> {
     }
 
     /// Returns the row once, after the job has ended.
-    pub fn take_row(&mut self) -> Option<Row> {
+    pub fn take_row(&mut self) -> Option<ScenarioResult> {
         self.row.take()
     }
 
@@ -116,8 +115,11 @@ impl<'a> JobProcess<'a> {
                     } else if let Ok(JobResponse { result, served_nothing }) = serde_json::from_str(&line) {
                         // The child removes its logs and exits.
                         process.end(limit);
-                        return self.row =
-                            Some(Row { plan: self.job.plan.clone(), served_nothing, ..result });
+                        return self.row = Some(ScenarioResult {
+                            scenario: self.job.scenario.clone(),
+                            served_nothing,
+                            ..result
+                        });
                     }
                 }
                 Err(RecvTimeoutError::Timeout) if Instant::now() < deadline => {
@@ -144,7 +146,7 @@ impl<'a> JobProcess<'a> {
     }
 
     fn fail(&mut self, reason: String) {
-        self.row = Some(Row { outcome: Outcome::Failed { reason }, ..self.job.blank() });
+        self.row = Some(ScenarioResult { outcome: Outcome::Failed { reason }, ..self.job.blank() });
     }
 }
 
@@ -152,7 +154,7 @@ fn start_child(job: &Job, folder: &Path, takes_turns: bool) -> io::Result<Intera
     let mut command = Command::new(own_program().map_or_else(std::env::current_exe, Ok)?);
     command
         .env(SPIN_VARIABLE, u8::from(job.may_spin && spins()).to_string())
-        .envs(job.plan.placement.hosts.iter().map(|hosts| (HOSTS, hosts)));
+        .envs(job.scenario.placement.hosts.iter().map(|hosts| (HOSTS, hosts)));
     InteractiveChild::start(command, &JobPart { job: JobRequest::new(job, folder), takes_turns })
 }
 

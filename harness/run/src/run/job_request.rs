@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::stored::StoredWork;
 use serde::{Deserialize, Serialize};
 
@@ -18,8 +18,8 @@ pub(crate) struct JobRequest {
     protocol: String,
     settings: BTreeMap<String, f64>,
     variant: Vec<String>,
-    scenario: Plan,
-    /// The work, of which a serialized plan may hold only a part.
+    scenario: Scenario,
+    /// The work, of which a serialized scenario may hold only a part.
     work: StoredWork,
     /// The limits `start`, `settle` and `grace`.
     limits: [Duration; 3],
@@ -32,8 +32,8 @@ impl JobRequest {
             protocol: job.name.clone(),
             settings: job.settings.clone(),
             variant: job.variant.clone(),
-            scenario: job.plan.clone(),
-            work: StoredWork::from(&job.plan),
+            scenario: job.scenario.clone(),
+            work: StoredWork::from(&job.scenario),
             limits: [job.limits.start, job.limits.settle, job.limits.grace],
             folder: folder.into(),
         }
@@ -44,9 +44,9 @@ impl JobRequest {
         let JobRequest { protocol, settings, variant, mut scenario, work, limits, folder } = self;
         work.restore(&mut scenario);
         let [start, settle, grace] = limits;
-        // The parent has settled the plan already. Only its placement is missing, which requests do not hold.
+        // The parent has settled the scenario already. Only its placement is missing, which requests do not hold.
         let here = job_of(suite.get(&protocol)?, &scenario, Limits { start, settle, grace });
-        let plan = Plan { placement: here.plan.placement.clone(), ..scenario };
-        Ok((Job { plan, settings, variant, ..here }, folder))
+        let scenario = Scenario { placement: here.scenario.placement.clone(), ..scenario };
+        Ok((Job { scenario, settings, variant, ..here }, folder))
     }
 }

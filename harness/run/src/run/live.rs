@@ -113,11 +113,11 @@ pub fn live_real(
     folder: &Path,
     adapt: impl FnMut(&LiveStep) -> f64 + Send + 'static,
 ) -> Result<LiveRecord, RunError> {
-    let stage = Stage::start(job, &job.plan, folder)?;
+    let stage = Stage::start(job, &job.scenario, folder)?;
     let open = OpenLoad::of(job)?;
     // A generator that cannot keep up takes up to twice the planned time.
     let longest = Duration::from_secs_f64(2.0 * plan.interval_s * plan.rates_per_s.len() as f64);
-    let limit = longest + job.plan.timeout() * 2 + job.limits.start + job.limits.grace;
+    let limit = longest + job.scenario.timeout() * 2 + job.limits.start + job.limits.grace;
     let plan = plan.clone();
     let running = stage.start_load(move |cluster| {
         cluster.set_live(plan.tunable, plan.start)?;
@@ -218,13 +218,13 @@ pub fn live_virtual(
     plan: &LivePlan,
     mut adapt: impl FnMut(&LiveStep) -> f64,
 ) -> Result<LiveRecord, RunError> {
-    let mut cluster = VirtualCluster::start(&*job.protocol, spec, job.plan.payload_bytes)?;
+    let mut cluster = VirtualCluster::start(&*job.protocol, spec, job.scenario.payload_bytes)?;
     let mut generator = cluster.generator(&VirtualOpenLoop {
-        arrivals: job.plan.arrivals,
+        arrivals: job.scenario.arrivals,
         rate_per_s: plan.rates_per_s.first().copied().unwrap_or(1.0),
         duration_s: plan.interval_s,
-        timeout: job.plan.timeout(),
-        seed: job.plan.seed,
+        timeout: job.scenario.timeout(),
+        seed: job.scenario.seed,
         lateness: None,
     });
     let duration_ns = generator.duration_ns();

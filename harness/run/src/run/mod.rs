@@ -20,13 +20,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::row::{Record, Row};
+use consensus_bench_data::results::{Record, ScenarioResult};
 use protocol_core::{
     Descriptor, FaultError, LaunchError, LaunchSpec, LiveError, Settings, Situation, StorageSpec, Timing,
 };
 use thiserror::Error;
 
-pub use consensus_bench_data::plan::{generators, use_generators};
 pub use events::bears_faults;
 pub use live::{LiveInterval, LivePlan, LiveRecord, LiveStep, live_real, live_virtual};
 pub use real_time::capacity::estimate as estimate_capacity;
@@ -40,9 +39,8 @@ pub use virtual_time::{
 };
 pub(crate) use virtual_time::{flushes, timed, try_launch};
 
-use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{ClusterQuorums, Metric, Outcome, Safety, TimingUsed};
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_data::topology::{self, Topology, TopologyError};
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::load::ClosedLoopError;
@@ -119,19 +117,19 @@ pub enum RunError {
 
 impl Job {
     /// Returns the launch specification, with the logs, if any, in `folder`.
-    pub fn launch_spec(&self, plan: &Plan, folder: &Path) -> Result<LaunchSpec, RunError> {
-        let storage = match plan.storage {
+    pub fn launch_spec(&self, scenario: &Scenario, folder: &Path) -> Result<LaunchSpec, RunError> {
+        let storage = match scenario.storage {
             StorageConfig::Memory => StorageSpec::Memory,
             StorageConfig::Wal => StorageSpec::Wal { folder: folder.into() },
         };
-        let (settings, timing) = self.settings_in_force(plan.replicas, plan.timing())?;
+        let (settings, timing) = self.settings_in_force(scenario.replicas, scenario.timing())?;
         Ok(LaunchSpec {
-            replicas: plan.replicas,
-            network: plan.network_spec(),
+            replicas: scenario.replicas,
+            network: scenario.network_spec(),
             storage,
             timing,
             settings,
-            seed: plan.seed,
+            seed: scenario.seed,
         })
     }
 
@@ -156,7 +154,7 @@ impl Job {
 
     /// Returns the size of each of the scenario's clusters, with the scenario's failure-detection timing for it.
     fn clusters(&self) -> impl Iterator<Item = (usize, Timing)> {
-        let scenario = &self.plan;
+        let scenario = &self.scenario;
         let work = &scenario.work;
         let sizes = scenario.sizes();
         let places: Vec<Option<Topology>> = match work.is_virtual() {
@@ -177,7 +175,7 @@ impl Job {
     /// is returned.
     pub fn timing(&self) -> Timing {
         let slowest = self.clusters().map(|(_, timing)| timing).max_by_key(|timing| timing.heartbeat);
-        let timing = slowest.unwrap_or_else(|| self.plan.timing());
+        let timing = slowest.unwrap_or_else(|| self.scenario.timing());
         self.checked_settings().map_or(timing, |settings| self.protocol.timing(timing, &settings))
     }
 
@@ -191,7 +189,7 @@ impl Job {
             return Vec::new();
         }
         let times = [(metric::ELECTION_WINDOW_NS_MIN, shortest), (metric::ELECTION_WINDOW_NS_MAX, longest)];
-        let metric = |(key, time): (&Key, Duration)| match self.plan.work.is_virtual() {
+        let metric = |(key, time): (&Key, Duration)| match self.scenario.work.is_virtual() {
             true => Metric::exact(key, time.as_nanos() as f64),
             false => Metric::measured(key, time.as_nanos() as f64, None, 1),
         };
@@ -210,7 +208,11 @@ impl Job {
 
     /// Returns the commands that the job's clients send.
     pub(crate) fn command_maker(&self) -> Result<CommandMaker, RunError> {
-        Ok(CommandMaker::of(&self.protocol.descriptor(), &self.checked_settings()?, self.plan.payload_bytes))
+        Ok(CommandMaker::of(
+            &self.protocol.descriptor(),
+            &self.checked_settings()?,
+            self.scenario.payload_bytes,
+        ))
     }
 
     /// Returns the time after which the load phases count as hung.
@@ -219,17 +221,17 @@ impl Job {
     }
 
     /// Returns the empty result from which a run starts.
-    pub fn blank(&self) -> Row {
+    pub fn blank(&self) -> ScenarioResult {
         let descriptor = self.protocol.descriptor();
         let Descriptor { family, implementation, commit_means, .. } = descriptor;
-        Row {
+        ScenarioResult {
             protocol: self.name.clone(),
             implementation: implementation.into(),
             family: family.name().into(),
             promise: crate::reading::effective_promise(&*self.protocol, &self.settings).into(),
             commit_means: commit_means.into(),
-            quorums: ClusterQuorums::of(&descriptor, &self.settings, self.plan.sizes()),
-            plan: self.plan.clone(),
+            quorums: ClusterQuorums::of(&descriptor, &self.settings, self.scenario.sizes()),
+            scenario: self.scenario.clone(),
             settings: self.settings.clone(),
             variant: self.variant.clone(),
             timing: TimingUsed::of(self.timing()),
@@ -254,7 +256,7 @@ impl Job {
 }
 
 /// Returns the result if its numbers may be used, and otherwise its failure as an error.
-pub fn complete(row: Row) -> Result<Row, RunError> {
+pub fn complete(row: ScenarioResult) -> Result<ScenarioResult, RunError> {
     match &row.outcome {
         Outcome::Failed { reason } => Err(RunError::Failed(reason.clone())),
         Outcome::Unsafe => Err(RunError::Unsafe(row.safety.violations.join("; "))),

@@ -6,8 +6,10 @@ mod logs;
 use std::path::Path;
 
 use consensus_bench_data::machine::{file_system, reservable_memory_bytes, shared_memory_bytes};
-use consensus_bench_data::plan::{Clock, Episode, Lifespan, Plan, Work};
-use consensus_bench_data::scenario::{ExactPlan, Phase, PhaseKind, StorageConfig, Sweep, TransportKind};
+use consensus_bench_data::scenario::{
+    Clock, Episode, ExactPlan, Lifespan, Phase, PhaseKind, Scenario, StorageConfig, Sweep, TransportKind,
+    Work,
+};
 use consensus_bench_data::summary::fixed_commands;
 use consensus_bench_load::quantity::in_unit;
 use protocol_core::open_files;
@@ -95,26 +97,26 @@ impl Job {
     /// Estimates the needs of one of `rows` jobs whose clusters exist at once.
     pub(crate) fn needs_among(&self, rows: usize, folder: &Path) -> Result<Needs, String> {
         let logs = &mut Logs::of(self, rows);
-        let parts: Vec<Needs> = match &self.plan.work {
+        let parts: Vec<Needs> = match &self.scenario.work {
             Work::Groups { counts } => {
                 let memory_bytes = groups::estimate_memory(self, counts.first().copied().unwrap_or(1))?;
                 vec![Needs::new(groups::IDLE_DURATION.as_secs_f64() * counts.len() as f64, memory_bytes)]
             }
             Work::Events { .. } => {
-                self.plan.episodes().iter().map(|one| episode_needs(self, one, logs)).collect()
+                self.scenario.episodes().iter().map(|one| episode_needs(self, one, logs)).collect()
             }
             Work::LongLife(span) => {
                 let commands = span.commands.or(life::default_commands(self).ok());
                 vec![closed_needs(self, Lifespan { commands, ..*span }, life::BURST_SIZE as usize, logs)]
             }
-            Work::FixedWork(work) => vec![closed_needs(self, *work, self.plan.clients, logs)],
+            Work::FixedWork(work) => vec![closed_needs(self, *work, self.scenario.clients, logs)],
             Work::Scalability(sweep) => sweep_needs(self, sweep, logs),
             Work::Exact(plan) => exact_needs(self, plan, logs),
             _ => vec![load_needs(self, logs)],
         };
         let needs = parts.into_iter().fold(Needs::default(), Needs::then);
         // A limit of address space applies to each process by itself.
-        let processes = if is_server(&*self.protocol) { self.plan.replicas as u64 } else { 1 };
+        let processes = if is_server(&*self.protocol) { self.scenario.replicas as u64 } else { 1 };
         let free = shared_memory_bytes().min(reservable_memory_bytes().saturating_mul(processes));
         needs
             .check(free, folder)
@@ -125,19 +127,21 @@ impl Job {
 
     /// Returns the number of files that this process opens for the job's largest cluster in real time.
     fn open_files(&self) -> usize {
-        let scenario = &self.plan;
+        let scenario = &self.scenario;
         let is_real = |episode: &&Episode| matches!(episode.load.clock, Clock::Real);
-        let replicas = match &self.plan.work {
+        let replicas = match &self.scenario.work {
             Work::Exact(_) => None,
-            Work::Events { .. } => self.plan.episodes().iter().filter(is_real).map(Episode::replicas).max(),
+            Work::Events { .. } => {
+                self.scenario.episodes().iter().filter(is_real).map(Episode::replicas).max()
+            }
             Work::Scalability(sweep) => sweep.replicas.iter().copied().max(),
             _ => Some(scenario.replicas),
         };
-        let Some(replicas) = replicas.filter(|_| self.plan.deployment.is_none()) else { return 0 };
+        let Some(replicas) = replicas.filter(|_| self.scenario.deployment.is_none()) else { return 0 };
         let logs = if scenario.storage == StorageConfig::Wal { replicas } else { 0 };
         match Server::behind(&*self.protocol) {
             Some(server) => server.open_files(replicas, &self.checked_settings().unwrap_or_default()),
-            None if self.plan.placement.place.is_some() => 2 * replicas,
+            None if self.scenario.placement.place.is_some() => 2 * replicas,
             None if scenario.network.kind == TransportKind::Tcp => open_files::of_tcp_links(replicas) + logs,
             None => logs,
         }
@@ -146,18 +150,18 @@ impl Job {
 
 /// Returns the needs of one closed loop in real time.
 fn closed_needs(job: &Job, work: Lifespan, clients: usize, logs: &mut Logs) -> Needs {
-    let Plan { replicas, .. } = job.plan;
+    let Scenario { replicas, .. } = job.scenario;
     let commit_s = least_commit_s(job, clients);
     let count = (fixed_commands(work) as f64).min(work.limit_s / commit_s);
     let kept = logs.bytes(Commands { replicas, count, limit_s: work.limit_s, at_once: clients });
     // A life chooses its clients by their speed.
-    let seconds = if matches!(job.plan.work, Work::FixedWork(_)) { count * commit_s } else { 0.0 };
-    Needs::new(seconds, kept + in_flight_bytes(&job.plan, replicas as f64, clients as f64))
+    let seconds = if matches!(job.scenario.work, Work::FixedWork(_)) { count * commit_s } else { 0.0 };
+    Needs::new(seconds, kept + in_flight_bytes(&job.scenario, replicas as f64, clients as f64))
 }
 
 /// Returns the time from one commit to the next that the links allow a closed loop.
 fn least_commit_s(job: &Job, clients: usize) -> f64 {
-    (pilot::least_response_s(job) / clients.max(1) as f64).max(pilot::transfer_s(&job.plan))
+    (pilot::least_response_s(job) / clients.max(1) as f64).max(pilot::transfer_s(&job.scenario))
 }
 
 /// Returns the needs of each size, whose cluster serves all numbers of clients.
@@ -167,14 +171,14 @@ fn sweep_needs(job: &Job, sweep: &Sweep, logs: &mut Logs) -> Vec<Needs> {
     let count = limit_s * MAX_COMMITS_PER_S.min(1.0 / least_commit_s(job, clients));
     let of_size = |&replicas: &usize| {
         let kept = logs.bytes(Commands { replicas, count, limit_s, at_once: clients });
-        Needs::new(limit_s, kept + in_flight_bytes(&job.plan, replicas as f64, clients as f64))
+        Needs::new(limit_s, kept + in_flight_bytes(&job.scenario, replicas as f64, clients as f64))
     };
     sweep.replicas.iter().map(of_size).collect()
 }
 
 /// Returns the needs of each closed and each open loop, which all have a cluster of their own.
 fn exact_needs(job: &Job, exact: &ExactPlan, logs: &mut Logs) -> Vec<Needs> {
-    let plan = &job.plan;
+    let scenario = &job.scenario;
     let count = (exact.warm_up_commits + exact.commits) as f64;
     // Costs that can't be read fail the run, which reports the reason.
     let request_s = CostModel::of_pair(job, exact).map_or(0.0, |model| model.costs.request_ns / 1e9);
@@ -185,14 +189,15 @@ fn exact_needs(job: &Job, exact: &ExactPlan, logs: &mut Logs) -> Vec<Needs> {
         for &clients in &exact.clients {
             let count = exact.closed_loop_commits(clients) as f64;
             let kept = logs.bytes(Commands { count, at_once: clients, ..commands });
-            parts.push(Needs::new(seconds, kept + in_flight_bytes(plan, replicas as f64, clients as f64)));
+            parts
+                .push(Needs::new(seconds, kept + in_flight_bytes(scenario, replicas as f64, clients as f64)));
         }
         for &rate_per_s in &exact.rates_per_s {
             let served = (1.0 / (rate_per_s * request_s)).min(1.0);
-            let backlog = (count * (1.0 - served)).min(rate_per_s * plan.timeout().as_secs_f64());
+            let backlog = (count * (1.0 - served)).min(rate_per_s * scenario.timeout().as_secs_f64());
             let kept =
                 logs.bytes(Commands { count: count * served, at_once: batch_of(rate_per_s), ..commands });
-            let own = in_flight_bytes(plan, 1.0, backlog) + count * BYTES_PER_COUNTED_REQUEST;
+            let own = in_flight_bytes(scenario, 1.0, backlog) + count * BYTES_PER_COUNTED_REQUEST;
             parts.push(Needs::new(seconds, kept + own));
         }
     }
@@ -201,31 +206,31 @@ fn exact_needs(job: &Job, exact: &ExactPlan, logs: &mut Logs) -> Vec<Needs> {
 
 /// Returns the needs of the phases, which share a cluster, and of a search for the highest rate.
 fn load_needs(job: &Job, logs: &mut Logs) -> Needs {
-    let plan = &job.plan;
+    let scenario = &job.scenario;
     let mean_rate = |phase: &Phase| phase.rate_per_s.midpoint(phase.last_rate_per_s()).min(MAX_COMMITS_PER_S);
-    let mut limit_s: f64 = plan.phases.iter().map(|phase| phase.duration_s).sum();
-    let mut count: f64 = plan.phases.iter().map(|phase| mean_rate(phase) * phase.duration_s).sum();
-    if let Work::Throughput(search) = &plan.work {
+    let mut limit_s: f64 = scenario.phases.iter().map(|phase| phase.duration_s).sum();
+    let mut count: f64 = scenario.phases.iter().map(|phase| mean_rate(phase) * phase.duration_s).sum();
+    if let Work::Throughput(search) = &scenario.work {
         limit_s = limit_s.max(search.confirm_s);
         count = count.max(search.highest_per_s * search.confirm_s);
     }
     let at_once = batch_of(count / limit_s);
-    let kept = logs.bytes(Commands { replicas: plan.replicas, count, limit_s, at_once });
+    let kept = logs.bytes(Commands { replicas: scenario.replicas, count, limit_s, at_once });
     let of_phase = |phase| {
-        let overload = logs.capacity_per_s().map_or(0.0, |per_s| overload_bytes(plan, phase, per_s));
+        let overload = logs.capacity_per_s().map_or(0.0, |per_s| overload_bytes(scenario, phase, per_s));
         phase_needs(job, phase).then(Needs::new(0.0, overload))
     };
-    plan.phases.iter().map(of_phase).fold(Needs::default(), Needs::then).beside(Needs::new(0.0, kept))
+    scenario.phases.iter().map(of_phase).fold(Needs::default(), Needs::then).beside(Needs::new(0.0, kept))
 }
 
 /// Returns the memory of the requests that exceed a cluster's capacity. Those that wait in front of it have no payload yet.
-fn overload_bytes(plan: &Plan, phase: &Phase, capacity_per_s: f64) -> f64 {
+fn overload_bytes(scenario: &Scenario, phase: &Phase, capacity_per_s: f64) -> f64 {
     // Any other ramp turns back when requests fail.
     let rate_per_s = if phase.kind == PhaseKind::Stress { phase.last_rate_per_s() } else { phase.rate_per_s };
-    let seconds = phase.duration_s.min(plan.timeout().as_secs_f64());
-    let waiting = ((rate_per_s - capacity_per_s) * seconds).clamp(0.0, plan.max_in_flight as f64);
+    let seconds = phase.duration_s.min(scenario.timeout().as_secs_f64());
+    let waiting = ((rate_per_s - capacity_per_s) * seconds).clamp(0.0, scenario.max_in_flight as f64);
     let submitted = waiting.min(SUBMITTED_SHARE * capacity_per_s * seconds);
-    waiting * BYTES_PER_REQUEST + submitted * plan.payload_bytes as f64
+    waiting * BYTES_PER_REQUEST + submitted * scenario.payload_bytes as f64
 }
 
 fn batch_of(rate_per_s: f64) -> usize {
@@ -233,29 +238,32 @@ fn batch_of(rate_per_s: f64) -> usize {
 }
 
 /// Returns the memory of `requests` requests in flight in a cluster. Replicas in one process may share a payload.
-fn in_flight_bytes(plan: &Plan, replicas: f64, requests: f64) -> f64 {
-    requests * (plan.payload_bytes as f64 + replicas * BYTES_PER_REQUEST)
+fn in_flight_bytes(scenario: &Scenario, replicas: f64, requests: f64) -> f64 {
+    requests * (scenario.payload_bytes as f64 + replicas * BYTES_PER_REQUEST)
 }
 
 /// Returns the memory of the requests that queue up until they time out.
-fn backlog_bytes(plan: &Plan, rate_per_s: f64, seconds: f64) -> f64 {
-    let most_per_s = MAX_COMMITS_PER_S.min(MAX_BYTES_PER_S / plan.payload_bytes as f64);
-    let most_per_s = most_per_s.min(1.0 / pilot::transfer_s(plan));
-    let piled_up = (rate_per_s - most_per_s) * seconds.min(plan.timeout().as_secs_f64());
-    in_flight_bytes(plan, 1.0, piled_up.clamp(1.0, plan.max_in_flight.max(1) as f64))
+fn backlog_bytes(scenario: &Scenario, rate_per_s: f64, seconds: f64) -> f64 {
+    let most_per_s = MAX_COMMITS_PER_S.min(MAX_BYTES_PER_S / scenario.payload_bytes as f64);
+    let most_per_s = most_per_s.min(1.0 / pilot::transfer_s(scenario));
+    let piled_up = (rate_per_s - most_per_s) * seconds.min(scenario.timeout().as_secs_f64());
+    in_flight_bytes(scenario, 1.0, piled_up.clamp(1.0, scenario.max_in_flight.max(1) as f64))
 }
 
 fn phase_needs(job: &Job, phase: &Phase) -> Needs {
-    let plan = &job.plan;
+    let scenario = &job.scenario;
     // The safety check keeps a bit for each command on each replica.
-    let ids = phase.rate_per_s.min(MAX_COMMITS_PER_S) * phase.duration_s * plan.replicas as f64 / 8.0;
+    let ids = phase.rate_per_s.min(MAX_COMMITS_PER_S) * phase.duration_s * scenario.replicas as f64 / 8.0;
     let on_links = phase.rate_per_s * pilot::least_response_s(job).min(phase.duration_s);
-    let on_links = in_flight_bytes(plan, 1.0, on_links.min(plan.max_in_flight as f64));
-    Needs::new(phase.duration_s, backlog_bytes(plan, phase.rate_per_s, phase.duration_s).max(on_links) + ids)
+    let on_links = in_flight_bytes(scenario, 1.0, on_links.min(scenario.max_in_flight as f64));
+    Needs::new(
+        phase.duration_s,
+        backlog_bytes(scenario, phase.rate_per_s, phase.duration_s).max(on_links) + ids,
+    )
 }
 
 fn episode_needs(job: &Job, episode: &Episode, logs: &mut Logs) -> Needs {
-    let plan = &job.plan;
+    let scenario = &job.scenario;
     let replicas = episode.replicas() as f64;
     let rate_per_s = episode.load.rate_per_s;
     let state = episode.state_bytes().unwrap_or(0) as f64;
@@ -263,7 +271,7 @@ fn episode_needs(job: &Job, episode: &Episode, logs: &mut Logs) -> Needs {
     let commands = Commands {
         replicas: episode.replicas(),
         count: rate_per_s * episode.cycle_s(),
-        limit_s: if plan.work.is_virtual() { f64::INFINITY } else { episode.cycle_s() },
+        limit_s: if scenario.work.is_virtual() { f64::INFINITY } else { episode.cycle_s() },
         at_once: batch_of(rate_per_s),
     };
     let held = state * (replicas + COPIES_IN_TRANSIT) + logs.bytes(commands);
@@ -271,12 +279,12 @@ fn episode_needs(job: &Job, episode: &Episode, logs: &mut Logs) -> Needs {
         Clock::Real => Needs {
             seconds,
             memory_bytes: held * events::clusters_at_once(job).min(episode.repeats) as f64
-                + backlog_bytes(plan, rate_per_s, seconds)
+                + backlog_bytes(scenario, rate_per_s, seconds)
                 + rate_per_s * seconds * BYTES_PER_TRACED_REQUEST,
             disk_bytes: state * replicas * COPIES_ON_DISK,
         },
         Clock::Virtual { .. } => {
-            let requests = in_flight_bytes(plan, 1.0, rate_per_s * episode.load.before_s);
+            let requests = in_flight_bytes(scenario, 1.0, rate_per_s * episode.load.before_s);
             let traced = rate_per_s * episode.cycle_s() * BYTES_PER_SIMULATED_REQUEST;
             Needs::new(rate_per_s * seconds * replicas * SIMULATED_EVENT_REQUEST_S, held + requests + traced)
         }
@@ -305,7 +313,7 @@ mod tests {
 
     #[test]
     fn backlog_is_assumed_only_beyond_any_machines_capacity() {
-        let scenario = Plan { payload_bytes: 1_000_000, timeout_ms: 10_000.0, ..Plan::named("a") };
+        let scenario = Scenario { payload_bytes: 1_000_000, timeout_ms: 10_000.0, ..Scenario::named("a") };
         assert_eq!(backlog_bytes(&scenario, 1_000.0, 60.0), 1_000_200.0);
         assert_eq!(backlog_bytes(&scenario, 3_000.0, 60.0), 10_000.0 * 1_000_200.0);
     }

@@ -4,8 +4,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use protocol_core::SimulationSpec;
 
 use super::virtual_time::VirtualClients;
@@ -21,15 +20,15 @@ pub(super) const BYTES_PER_ROUND: usize = 1 << 20;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Job {
-    /// Returns a simulated cluster with the size, links, storage and timing that a plan has in real time.
-    pub fn twin_spec(&self, plan: &Plan, seed: u64) -> Result<SimulationSpec, RunError> {
-        let (settings, timing) = self.settings_in_force(plan.replicas, plan.timing())?;
+    /// Returns a simulated cluster with the size, links, storage and timing that a scenario has in real time.
+    pub fn twin_spec(&self, scenario: &Scenario, seed: u64) -> Result<SimulationSpec, RunError> {
+        let (settings, timing) = self.settings_in_force(scenario.replicas, scenario.timing())?;
         Ok(SimulationSpec {
             timing,
             settings,
-            durable: plan.storage == StorageConfig::Wal,
-            links: vec![vec![plan.network_spec().link; plan.replicas]; plan.replicas],
-            ..SimulationSpec::uniform(plan.replicas, Duration::ZERO, seed)
+            durable: scenario.storage == StorageConfig::Wal,
+            links: vec![vec![scenario.network_spec().link; scenario.replicas]; scenario.replicas],
+            ..SimulationSpec::uniform(scenario.replicas, Duration::ZERO, seed)
         })
     }
 }
@@ -56,13 +55,13 @@ pub(super) fn commit(clients: &mut VirtualClients, commands: usize) -> Result<()
     clients.drain().map(drop)
 }
 
-/// Returns the seconds for which a commit waits for the plan's links at least.
+/// Returns the seconds for which a commit waits for the scenario's links at least.
 pub(super) fn least_response_s(job: &Job) -> f64 {
-    (job.protocol.descriptor().floors)(job.plan.replicas).delays * job.plan.network.delay_ms / 1e3
+    (job.protocol.descriptor().floors)(job.scenario.replicas).delays * job.scenario.network.delay_ms / 1e3
 }
 
 /// Returns the seconds for which a command's payload occupies a link.
-pub(super) fn transfer_s(plan: &Plan) -> f64 {
-    let bandwidth = plan.network.bandwidth_bytes_per_s.filter(|_| plan.replicas > 1);
-    bandwidth.map_or(0.0, |bytes_per_s| plan.payload_bytes as f64 / bytes_per_s)
+pub(super) fn transfer_s(scenario: &Scenario) -> f64 {
+    let bandwidth = scenario.network.bandwidth_bytes_per_s.filter(|_| scenario.replicas > 1);
+    bandwidth.map_or(0.0, |bytes_per_s| scenario.payload_bytes as f64 / bytes_per_s)
 }

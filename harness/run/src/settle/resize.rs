@@ -1,19 +1,22 @@
-//! Changes the size, rate or repetitions of a plan, together with everything that depends on them.
+//! Changes the size, rate or repetitions of a scenario, together with everything that depends on them.
 
-use consensus_bench_data::plan::{Event, EventKind, Plan, Work};
-use consensus_bench_data::scenario::PhaseKind;
+use consensus_bench_data::scenario::{Event, EventKind, PhaseKind, Scenario, Work};
 use consensus_bench_data::stored::parse_size;
 use consensus_bench_process::output::note;
 
-/// Returns the plan with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes. The
-/// size is also appended to the plan's name, because stored baselines and histories identify such rows by name.
-pub fn resized(plan: &Plan, size: u64) -> Option<Plan> {
-    let work = resized_work(&plan.work, size)?;
-    let about = if plan.about == plan.work.description() { work.description() } else { plan.about.clone() };
+/// Returns the scenario with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes. The
+/// size is also appended to the scenario's name, because stored baselines and histories identify such rows by name.
+pub fn resized(scenario: &Scenario, size: u64) -> Option<Scenario> {
+    let work = resized_work(&scenario.work, size)?;
+    let about = if scenario.about == scenario.work.description() {
+        work.description()
+    } else {
+        scenario.about.clone()
+    };
     let unit = if matches!(work, Work::Groups { .. }) { "" } else { "mb" };
     let is_size = |word: &str| parse_size(&word.to_lowercase(), &[(unit, 1), ("gb", 1)]).is_some();
-    let words: Vec<&str> = plan.name.split(['_', '-']).filter(|word| !is_size(word)).collect();
-    Some(Plan { name: format!("{}_{size}{unit}", words.join("_")), about, work, ..plan.clone() })
+    let words: Vec<&str> = scenario.name.split(['_', '-']).filter(|word| !is_size(word)).collect();
+    Some(Scenario { name: format!("{}_{size}{unit}", words.join("_")), about, work, ..scenario.clone() })
 }
 
 /// Returns the work with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes.
@@ -37,9 +40,9 @@ fn resized_work(work: &Work, size: u64) -> Option<Work> {
 }
 
 /// Sets the size of every cluster, including the sizes that a sweep lists.
-pub fn set_replicas(plan: &mut Plan, replicas: usize) {
-    plan.replicas = replicas;
-    match &mut plan.work {
+pub fn set_replicas(scenario: &mut Scenario, replicas: usize) {
+    scenario.replicas = replicas;
+    match &mut scenario.work {
         Work::Scalability(sweep) => sweep.replicas = vec![replicas],
         Work::Exact(exact) => exact.replicas = vec![replicas],
         _ => {}
@@ -48,26 +51,26 @@ pub fn set_replicas(plan: &mut Plan, replicas: usize) {
 
 /// Sets a sweep's `clients` to its largest client count, and its `replicas` to its size if it has only one. Otherwise
 /// these keys would hold values that the sweep never runs.
-pub fn with_sweep_size(mut plan: Plan) -> Plan {
-    if let Work::Scalability(sweep) = &plan.work {
-        plan.clients = sweep.clients.iter().copied().max().unwrap_or(plan.clients);
+pub fn with_sweep_size(mut scenario: Scenario) -> Scenario {
+    if let Work::Scalability(sweep) = &scenario.work {
+        scenario.clients = sweep.clients.iter().copied().max().unwrap_or(scenario.clients);
         if let [replicas] = sweep.replicas[..] {
-            plan.replicas = replicas;
+            scenario.replicas = replicas;
         }
     }
-    plan
+    scenario
 }
 
 /// Multiplies the rates of all phases by `speed`, and shortens the phases so that they send the same requests.
-pub fn speed_up(plan: &mut Plan, speed: f64) {
-    if plan.phases.is_empty() {
-        return note!("{}: it has no phases, so --speed changes nothing", plan.name);
+pub fn speed_up(scenario: &mut Scenario, speed: f64) {
+    if scenario.phases.is_empty() {
+        return note!("{}: it has no phases, so --speed changes nothing", scenario.name);
     }
     if speed != 1.0 {
         // The scenario's description usually names its own rate.
-        plan.about = format!("at {speed} times its rates, set by --speed");
+        scenario.about = format!("at {speed} times its rates, set by --speed");
     }
-    for phase in &mut plan.phases {
+    for phase in &mut scenario.phases {
         phase.rate_per_s *= speed;
         phase.duration_s /= speed;
         if let Some(ramp) = &mut phase.ramp {
@@ -79,8 +82,8 @@ pub fn speed_up(plan: &mut Plan, speed: f64) {
 
 /// Scales all phases so that the first steady phase, or else the fastest phase, has this rate. A phase with a number of
 /// requests keeps that number, and any other phase its duration.
-pub fn set_rate(plan: &mut Plan, rate_per_s: f64) {
-    let phases = &mut plan.phases;
+pub fn set_rate(scenario: &mut Scenario, rate_per_s: f64) {
+    let phases = &mut scenario.phases;
     let steady = phases.iter().find(|phase| phase.kind == PhaseKind::Steady).map(|phase| phase.rate_per_s);
     let own = steady
         .or_else(|| phases.iter().map(|phase| phase.rate_per_s).reduce(f64::max))
@@ -93,66 +96,69 @@ pub fn set_rate(plan: &mut Plan, rate_per_s: f64) {
             phase.duration_s = requests as f64 / phase.rate_per_s;
         }
     }
-    if own.is_some() || matches!(plan.work, Work::Events { .. }) {
+    if own.is_some() || matches!(scenario.work, Work::Events { .. }) {
         // The scenario's description usually names its own rate.
-        plan.about = format!("at {rate_per_s} requests/s, set by --rate");
+        scenario.about = format!("at {rate_per_s} requests/s, set by --rate");
     }
-    match &mut plan.work {
+    match &mut scenario.work {
         Work::Events { load, .. } => load.rate_per_s = rate_per_s,
-        _ if own.is_none() => note!("{}: it has no fixed rate, so --rate changes nothing", plan.name),
+        _ if own.is_none() => note!("{}: it has no fixed rate, so --rate changes nothing", scenario.name),
         _ => {}
     }
 }
 
 /// Makes each measured phase as long as it takes to send this many requests at its rate.
-pub fn set_samples(plan: &mut Plan, requests: u64) {
-    let Some(kind) = plan.measured_kind().filter(|_| plan.measured_ramp().is_none()) else {
-        return note!("{}: it measures no phase of constant load, so --samples changes nothing", plan.name);
+pub fn set_samples(scenario: &mut Scenario, requests: u64) {
+    let Some(kind) = scenario.measured_kind().filter(|_| scenario.measured_ramp().is_none()) else {
+        return note!(
+            "{}: it measures no phase of constant load, so --samples changes nothing",
+            scenario.name
+        );
     };
-    for phase in plan.phases.iter_mut().filter(|phase| phase.kind == kind && phase.rate_per_s > 0.0) {
+    for phase in scenario.phases.iter_mut().filter(|phase| phase.kind == kind && phase.rate_per_s > 0.0) {
         phase.requests = Some(requests);
         phase.duration_s = requests as f64 / phase.rate_per_s;
     }
     // The scenario's description may name its own number of samples.
-    plan.about = format!("{requests} requests, set by --samples");
+    scenario.about = format!("{requests} requests, set by --samples");
 }
 
 /// Sets the number of cycles for every event, including events that specify their own.
-pub fn set_cycles(plan: &mut Plan, cycles: usize) {
-    match &mut plan.work {
+pub fn set_cycles(scenario: &mut Scenario, cycles: usize) {
+    match &mut scenario.work {
         Work::Events { load, faults, .. } => {
             load.repeats = cycles;
             faults.iter_mut().for_each(|event| event.cycles = None);
         }
-        _ => note!("{}: it has no faults, so --cycles changes nothing", plan.name),
+        _ => note!("{}: it has no faults, so --cycles changes nothing", scenario.name),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
 
     use super::*;
 
-    fn plan(name: &str, measure: &str) -> Plan {
+    fn scenario(name: &str, measure: &str) -> Scenario {
         let text = format!("[[scenario]]\nname = '{name}'\nstorage = 'wal'\nmeasure = {{ {measure} }}");
-        Plans::parse("s.toml", &text).unwrap().all.remove(0)
+        Scenarios::parse("s.toml", &text).unwrap().all.remove(0)
     }
 
     #[test]
     fn new_size_replaces_the_size_in_the_name() {
-        let joining = plan("joining_1gb_wan", "kind = 'fault_tolerance'");
+        let joining = scenario("joining_1gb_wan", "kind = 'fault_tolerance'");
         assert_eq!(resized(&joining, 7).unwrap().name, "joining_wan_7mb");
     }
 
     #[test]
     fn generated_timeline_description_is_updated_on_resize() {
-        let mut plan = plan(
+        let mut scenario = scenario(
             "s",
             "kind = 'virtual_fault_tolerance', event = [{ kind = 'join', state_mb = 4, at_s = 0.3 }]",
         );
-        assert_eq!(resized(&plan, 7).unwrap().about, "join_7mb at 0.3 s");
-        plan.about = "a new member".into();
-        assert_eq!(resized(&plan, 7).unwrap().about, "a new member");
+        assert_eq!(resized(&scenario, 7).unwrap().about, "join_7mb at 0.3 s");
+        scenario.about = "a new member".into();
+        assert_eq!(resized(&scenario, 7).unwrap().about, "a new member");
     }
 }

@@ -1,8 +1,7 @@
 //! Scales loads to a protocol's capacity. A ramp written for one library would leave a faster library idle, and
 //! overload a slower library from the start.
 
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{Phase, PhaseKind};
+use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario, Work};
 use protocol_core::Order;
 
 /// A ramp ends at this multiple of the capacity.
@@ -20,15 +19,15 @@ const MIN_EAGER_GOSSIP_PER_S: f64 = 2_000.0;
 const STEPS: [f64; 7] = [1.0, 1.5, 2.0, 3.0, 5.0, 7.0, 10.0];
 const FACTOR_RANGE: (f64, f64) = (1e-4, 100.0);
 
-/// Scales the load of a plan that was `fitted` to a protocol from the `written` plan. `capacity` probes the protocol's
+/// Scales the load of a scenario that was `fitted` to a protocol from the `written` scenario. `capacity` probes the protocol's
 /// highest rate, and may stop at the rate that it is given.
 pub(super) fn scaled(
-    mut fitted: Plan,
-    written: &Plan,
+    mut fitted: Scenario,
+    written: &Scenario,
     order: Order,
-    earlier: Option<&Plan>,
+    earlier: Option<&Scenario>,
     capacity: impl Fn(f64) -> Option<f64>,
-) -> Plan {
+) -> Scenario {
     if matches!(written.work, Work::Throughput(_)) {
         let is_eager = || match earlier {
             // Rates that were searched with different latency targets can't be compared.
@@ -36,8 +35,8 @@ pub(super) fn scaled(
             None => capacity(MIN_EAGER_GOSSIP_PER_S).is_some_and(|found| found >= MIN_EAGER_GOSSIP_PER_S),
         };
         if order == Order::Set && is_eager() {
-            let Plan { replicas, network, placement, read_percent, .. } = fitted;
-            return Plan { replicas, network, placement, read_percent, ..written.clone() };
+            let Scenario { replicas, network, placement, read_percent, .. } = fitted;
+            return Scenario { replicas, network, placement, read_percent, ..written.clone() };
         }
         return fitted;
     }
@@ -87,12 +86,12 @@ fn scale(phases: &mut [Phase], factor: f64) {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
 
     use super::*;
 
-    fn quick(name: &str) -> Plan {
-        Plans::of_profile("quick").unwrap().take(name).unwrap()
+    fn quick(name: &str) -> Scenario {
+        Scenarios::of_profile("quick").unwrap().take(name).unwrap()
     }
 
     #[test]

@@ -1,7 +1,6 @@
-//! Shortens plans for test runs and for the overview.
+//! Shortens scenarios for test runs and for the overview.
 
-use consensus_bench_data::plan::{Clock, Plan, Work};
-use consensus_bench_data::scenario::{FaultTarget, KneeSearch, PhaseKind};
+use consensus_bench_data::scenario::{Clock, FaultTarget, KneeSearch, PhaseKind, Scenario, Work};
 
 use super::resize::resized;
 
@@ -27,11 +26,11 @@ const MAX_PHASES_S: [(PhaseKind, f64); 4] = [
     (PhaseKind::Recovery, 2.0),
 ];
 
-/// Returns a copy of the plan in which each part takes a fraction of a second. It shows that everything runs, but
+/// Returns a copy of the scenario in which each part takes a fraction of a second. It shows that everything runs, but
 /// gives no meaningful measurements.
-pub fn for_test(plan: &Plan) -> Plan {
-    let mut plan = resized(plan, TEST_SIZE).unwrap_or_else(|| plan.clone());
-    for phase in &mut plan.phases {
+pub fn for_test(scenario: &Scenario) -> Scenario {
+    let mut scenario = resized(scenario, TEST_SIZE).unwrap_or_else(|| scenario.clone());
+    for phase in &mut scenario.phases {
         phase.requests = None;
         phase.duration_s = phase.duration_s.min(MAX_PHASE_S);
         phase.rate_per_s = phase.rate_per_s.min(MAX_RATE_PER_S);
@@ -40,11 +39,11 @@ pub fn for_test(plan: &Plan) -> Plan {
             ramp.increment_per_s = ramp.increment_per_s.min(MAX_RATE_PER_S);
         }
     }
-    if matches!(plan.work, Work::FixedWork(_)) {
-        plan.clients = plan.clients.min(MAX_CLIENTS);
+    if matches!(scenario.work, Work::FixedWork(_)) {
+        scenario.clients = scenario.clients.min(MAX_CLIENTS);
     }
-    shorten_work(&mut plan.work);
-    plan
+    shorten_work(&mut scenario.work);
+    scenario
 }
 
 fn shorten_work(work: &mut Work) {
@@ -86,22 +85,23 @@ fn shorten_work(work: &mut Work) {
     }
 }
 
-/// Shortens a plan for the overview. In real time it keeps only the first faults and cluster sizes, and gets shorter
+/// Shortens a scenario for the overview. In real time it keeps only the first faults and cluster sizes, and gets shorter
 /// phases.
-pub fn for_overview(mut plan: Plan) -> Plan {
-    for phase in &mut plan.phases {
+pub fn for_overview(mut scenario: Scenario) -> Scenario {
+    for phase in &mut scenario.phases {
         let most = MAX_PHASES_S.iter().find(|(kind, _)| *kind == phase.kind);
         phase.duration_s = most.map_or(phase.duration_s, |(_, most_s)| phase.duration_s.min(*most_s));
     }
-    let is_constant = plan.work == Work::Load && plan.phases.iter().all(|phase| phase.ramp.is_none());
-    if let Some(kind) = plan.measured_kind().filter(|_| is_constant) {
-        plan.phases
+    let is_constant = scenario.work == Work::Load && scenario.phases.iter().all(|phase| phase.ramp.is_none());
+    if let Some(kind) = scenario.measured_kind().filter(|_| is_constant) {
+        scenario
+            .phases
             .iter_mut()
             .filter(|phase| phase.kind == kind)
             .for_each(|phase| phase.duration_s = LOW_LOAD_S);
     }
-    let is_real = !plan.work.is_virtual();
-    match &mut plan.work {
+    let is_real = !scenario.work.is_virtual();
+    match &mut scenario.work {
         Work::Events { faults, timeline, .. } if is_real && timeline.is_empty() => {
             // The outage of a cluster without its majority is only the length of the fault.
             faults.retain(|fault| fault.target != Some(FaultTarget::Majority));
@@ -114,33 +114,33 @@ pub fn for_overview(mut plan: Plan) -> Plan {
         }
         _ => {}
     }
-    plan
+    scenario
 }
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
 
     use super::*;
 
     #[test]
     fn shortened_built_in_scenarios_are_valid() {
-        for plan in
-            ["quick", "full", "calibrated"].iter().flat_map(|name| Plans::of_profile(name).unwrap().all)
+        for scenario in
+            ["quick", "full", "calibrated"].iter().flat_map(|name| Scenarios::of_profile(name).unwrap().all)
         {
-            for_test(&plan).check("brief").unwrap();
+            for_test(&scenario).check("brief").unwrap();
         }
     }
 
     #[test]
     fn only_real_time_plans_are_shortened_and_stay_valid() {
-        let plans = Plans::of_profile("quick").unwrap();
-        let short = |name| for_overview(plans.take(name).unwrap());
+        let scenarios = Scenarios::of_profile("quick").unwrap();
+        let short = |name| for_overview(scenarios.take(name).unwrap());
         let faults: Vec<_> = short("fault_tolerance").work.events().map(|event| event.name()).collect();
         assert_eq!(faults, ["crash_leader"]);
-        assert_eq!(short("virtual_byzantine"), plans.take("virtual_byzantine").unwrap());
+        assert_eq!(short("virtual_byzantine"), scenarios.take("virtual_byzantine").unwrap());
         for name in ["low_load", "stress", "scalability"] {
-            assert_ne!(short(name), plans.take(name).unwrap());
+            assert_ne!(short(name), scenarios.take(name).unwrap());
             short(name).check(name).unwrap();
         }
     }

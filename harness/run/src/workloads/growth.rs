@@ -240,8 +240,8 @@ impl SizedRun {
 fn takes_size(path: &CodePath, sizes: Sizes, protocol: &Registration) -> bool {
     path.job_for(protocol).is_some_and(|job| match sizes.dimension {
         Dimension::Script | Dimension::FaultSeconds => true,
-        Dimension::Payload => job.plan.payload_bytes >= path.size,
-        Dimension::Replicas => job.plan.replicas >= path.size,
+        Dimension::Payload => job.scenario.payload_bytes >= path.size,
+        Dimension::Replicas => job.scenario.replicas >= path.size,
     })
 }
 

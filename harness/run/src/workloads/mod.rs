@@ -16,9 +16,8 @@ use std::path::Path;
 
 use consensus_bench_data::exact_values::exact_metrics;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::quantity::in_unit;
 use protocol_core::{LaunchError, Traffic};
@@ -88,7 +87,7 @@ pub enum Workload {
     /// One of [`PATHS`].
     Path(&'static CodePath),
     /// A user's scenario in virtual time, from its launch to its safety check.
-    Scenario(Box<Plan>),
+    Scenario(Box<Scenario>),
 }
 
 /// The result of a workload.
@@ -132,7 +131,7 @@ impl Workload {
     pub fn name(&self) -> &str {
         match self {
             Workload::Path(path) => path.name,
-            Workload::Scenario(plan) => &plan.name,
+            Workload::Scenario(scenario) => &scenario.name,
         }
     }
 
@@ -179,15 +178,15 @@ impl Workload {
     fn run(&self, protocol: &Registration, manner: Manner) -> Result<Option<Costs>, RunError> {
         match self {
             Workload::Path(path) => measure_path(path, protocol, manner, &mut Details::default()),
-            Workload::Scenario(plan) => measure_scenario(&reseeded(plan, manner.seed), protocol),
+            Workload::Scenario(scenario) => measure_scenario(&reseeded(scenario, manner.seed), protocol),
         }
     }
 }
 
 /// Runs a scenario as `run` does, under a workload's seed. The counts of the outcome are the exact metrics of its row.
-pub fn count_row(plan: &Plan, protocol: &Registration, seed: u64) -> WorkloadOutcome {
+pub fn count_row(scenario: &Scenario, protocol: &Registration, seed: u64) -> WorkloadOutcome {
     outcome_of(protocol, || {
-        let job = job_of(protocol, &reseeded(plan, seed), Limits::default());
+        let job = job_of(protocol, &reseeded(scenario, seed), Limits::default());
         if job.check_support().is_err() || job.refusal().is_some() {
             return Ok(None);
         }
@@ -197,8 +196,8 @@ pub fn count_row(plan: &Plan, protocol: &Registration, seed: u64) -> WorkloadOut
     })
 }
 
-fn reseeded(plan: &Plan, seed: u64) -> Plan {
-    Plan { seed: plan.seed.wrapping_add(seed.wrapping_mul(SEED_STRIDE)), ..plan.clone() }
+fn reseeded(scenario: &Scenario, seed: u64) -> Scenario {
+    Scenario { seed: scenario.seed.wrapping_add(seed.wrapping_mul(SEED_STRIDE)), ..scenario.clone() }
 }
 
 /// Calls `measure` on a fresh thread, and converts its result or its panic.
@@ -206,7 +205,7 @@ fn outcome_of(
     protocol: &Registration,
     measure: impl FnOnce() -> Result<Option<Costs>, RunError> + Send,
 ) -> WorkloadOutcome {
-    if is_server(&*protocol.protocol) || protocol.place().is_some() {
+    if is_server(&*protocol.protocol) || protocol.place.is_some() {
         return WorkloadOutcome::Unsupported;
     }
     isolated(&*protocol.protocol, || {
@@ -249,7 +248,7 @@ fn measure_path(
     details: &mut Details,
 ) -> Result<Option<Costs>, RunError> {
     let Some(mut job) = path.job_for(protocol) else { return Ok(None) };
-    job.plan = reseeded(&job.plan, manner.seed);
+    job.scenario = reseeded(&job.scenario, manner.seed);
     let (ran, spent) =
         with_meter(false, || within_budget(manner.budget, || play(path, &job, manner, details)));
     match ran {
@@ -299,9 +298,9 @@ fn play(
     Ok(Some(times))
 }
 
-fn measure_scenario(plan: &Plan, protocol: &Registration) -> Result<Option<Costs>, RunError> {
-    let mut job = job_of(protocol, plan, Limits::default());
-    if let Some(percent) = plan.read_percent {
+fn measure_scenario(scenario: &Scenario, protocol: &Registration) -> Result<Option<Costs>, RunError> {
+    let mut job = job_of(protocol, scenario, Limits::default());
+    if let Some(percent) = scenario.read_percent {
         let Some(mode) = read_modes(&job.protocol.descriptor()).into_iter().next() else { return Ok(None) };
         job.settings.extend(mode.with_reads(percent));
     }
@@ -313,7 +312,7 @@ fn measure_scenario(plan: &Plan, protocol: &Registration) -> Result<Option<Costs
     Ok(Some(costs_of(spent, Times::default(), &job)))
 }
 
-fn require_complete(row: &Row) -> Result<(), RunError> {
+fn require_complete(row: &ScenarioResult) -> Result<(), RunError> {
     require_safe(&row.safety)?;
     match &row.outcome {
         Outcome::Failed { reason } => Err(RunError::Failed(reason.clone())),

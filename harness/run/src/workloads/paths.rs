@@ -3,8 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use protocol_core::{Change, Family, Order};
 
 use super::script::{Played, Script, Site};
@@ -89,7 +88,7 @@ pub static PATHS: [CodePath; 36] = [
     path(
         "large_commands",
         "bursts of 64 KiB writes",
-        |job| job.plan.payload_bytes > SMALL_BYTES && writes_only(job),
+        |job| job.scenario.payload_bytes > SMALL_BYTES && writes_only(job),
         |script| steady(script, 8, 8),
     )
     .with(sized::COMMAND_BYTES),
@@ -118,7 +117,7 @@ pub static PATHS: [CodePath; 36] = [
         ..path(
             "many_replicas",
             "requests on 13 replicas",
-            |job| job.plan.replicas > 4,
+            |job| job.scenario.replicas > 4,
             |script| steady(script, 8, 16),
         )
     },
@@ -218,7 +217,7 @@ pub static PATHS: [CodePath; 36] = [
     path(
         "large_cluster",
         "writes on 64 replicas",
-        |job| job.plan.replicas > 3 && !is_gossip(job) && writes_only(job),
+        |job| job.scenario.replicas > 3 && !is_gossip(job) && writes_only(job),
         sized::large_cluster,
     )
     .with(sized::REPLICAS),
@@ -296,15 +295,15 @@ impl CodePath {
     /// Returns the cluster and the settings with which a protocol takes this path, or `None` if it has no such path.
     pub(super) fn job_for(&self, protocol: &Registration) -> Option<Job> {
         let descriptor = protocol.protocol.descriptor();
-        let plan = Plan {
+        let scenario = Scenario {
             replicas: self.replicas.min(descriptor.cluster_sizes.1),
             payload_bytes: self
                 .payload_bytes
                 .min(descriptor.particulars.largest_payload_bytes.unwrap_or(usize::MAX)),
             storage: StorageConfig::Wal,
-            ..Plan::named(self.name)
+            ..Scenario::named(self.name)
         };
-        let mut job = job_of(protocol, &plan, Limits::default());
+        let mut job = job_of(protocol, &scenario, Limits::default());
         // A quorum that the settings fix may not suit a cluster of this size.
         ((self.fit)(&mut job) && job.check_settings().is_ok()).then_some(job)
     }
@@ -345,7 +344,7 @@ fn has_log(job: &Job) -> bool {
 
 fn survives_a_crash(job: &mut Job) -> bool {
     let descriptor = job.protocol.descriptor();
-    let tolerates = |settings| (descriptor.tolerates)(job.plan.replicas, &settings) > 0;
+    let tolerates = |settings| (descriptor.tolerates)(job.scenario.replicas, &settings) > 0;
     descriptor.order != Order::Set && job.checked_settings().is_ok_and(tolerates)
 }
 

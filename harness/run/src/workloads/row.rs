@@ -1,10 +1,8 @@
 //! Runs a path like any scenario, so that `run`, baselines and the history take its name.
 
 use consensus_bench_data::metric::TOTAL_CPU_NS;
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::results::Metric;
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::scenario::{Scenario, StorageConfig, Work};
 
 use super::{COUNTS, Check, CodePath, PLAIN_SEED, Workload, WorkloadOutcome};
 use crate::job::Job;
@@ -14,16 +12,16 @@ use crate::suite::Registration;
 const NO_SUCH_PATH: &str = "the protocol has no such path";
 
 impl CodePath {
-    /// Returns the path as a scenario. Of that plan, only the seed may be changed.
-    pub fn plan(&self) -> Plan {
-        Plan {
+    /// Returns the path as a scenario. Of that scenario, only the seed may be changed.
+    pub fn scenario(&self) -> Scenario {
+        Scenario {
             about: self.about.into(),
             replicas: self.replicas,
             payload_bytes: self.payload_bytes,
             storage: StorageConfig::Wal,
             seed: PLAIN_SEED,
             work: Work::Path,
-            ..Plan::named(self.name)
+            ..Scenario::named(self.name)
         }
     }
 }
@@ -35,7 +33,7 @@ impl Job {
     }
 
     /// Adds the costs of the job's path to its row. The check for a refusal has been the warm-up.
-    pub(crate) fn run_path(&self, row: &mut Row) -> Result<(), RunError> {
+    pub(crate) fn run_path(&self, row: &mut ScenarioResult) -> Result<(), RunError> {
         match self.measure_path() {
             WorkloadOutcome::Measured(costs) => {
                 row.metrics.push(Metric::measured(TOTAL_CPU_NS, costs.cpu_ns as f64, None, 1));
@@ -52,9 +50,9 @@ impl Job {
     }
 
     fn measure_path(&self) -> WorkloadOutcome {
-        let path = CodePath::named(&self.plan.name).map(Workload::Path);
+        let path = CodePath::named(&self.scenario.name).map(Workload::Path);
         path.map_or(WorkloadOutcome::Unsupported, |path| {
-            path.run_within_budget(&protocol_of(self), self.plan.seed, Check::Whole)
+            path.run_within_budget(&protocol_of(self), self.scenario.seed, Check::Whole)
         })
     }
 }
@@ -65,6 +63,7 @@ pub fn protocol_of(job: &Job) -> Registration {
         name: job.name.clone(),
         protocol: job.protocol.clone(),
         settings: job.settings.clone(),
+        place: job.scenario.placement.place,
         microbenchmarks: Vec::new(),
     }
 }

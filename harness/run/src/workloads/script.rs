@@ -88,14 +88,14 @@ impl Script {
     pub(super) fn start(job: &Job, site: Site, is_varied: bool) -> Result<Script, RunError> {
         let costs = Costs { fsync_ns: site.flush.as_nanos() as f64, ..Costs::default() };
         let mut spec =
-            SimulationSpec { costs, ..spec(job, site.topology, job.plan.replicas, job.plan.seed)? };
+            SimulationSpec { costs, ..spec(job, site.topology, job.scenario.replicas, job.scenario.seed)? };
         if is_varied {
             let between_replicas = spec.links.iter_mut().flatten().filter(|link| !link.delay.is_zero());
             between_replicas.for_each(|link| link.jitter += JITTER);
         }
         let mut script = Script {
-            clients: VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?,
-            pauses: ChaCha8Rng::seed_from_u64(job.plan.seed),
+            clients: VirtualClients::start(&*job.protocol, &spec, job.scenario.payload_bytes)?,
+            pauses: ChaCha8Rng::seed_from_u64(job.scenario.seed),
             descriptor: job.protocol.descriptor(),
             compacts: job.protocol.supports(&Change::Compact { state_bytes: 0 }),
             acknowledged: 0,
@@ -104,7 +104,7 @@ impl Script {
             catch_ups_ns: 0,
             detection_ns: None,
             is_varied,
-            payload_bytes: job.plan.payload_bytes,
+            payload_bytes: job.scenario.payload_bytes,
             size: 0,
             misses_size: false,
             traffic: BTreeMap::new(),

@@ -6,7 +6,7 @@ use std::path::Path;
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::results::Outcome;
-use consensus_bench_gate::gate::{Counts, counted_plans, reason_not_countable};
+use consensus_bench_gate::gate::{Counts, counted_scenarios, reason_not_countable};
 use consensus_bench_gate::report::FindingVerdict;
 use consensus_bench_judge::report::split_row;
 use consensus_bench_load::interrupt;
@@ -31,8 +31,8 @@ pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -
     // Read the file first, so that errors are reported before anything is counted.
     let before = read_committed(store, protocols.is_empty())?;
     let (policy, _) = workspace_policy(store, None)?;
-    let plans = counted_plans(&policy)?;
-    plans.iter().flat_map(|plan| suite.sizes_left_out_of(plan)).for_each(|which| note!("{which}"));
+    let scenarios = counted_scenarios(&policy)?;
+    scenarios.iter().flat_map(|scenario| suite.sizes_left_out(scenario)).for_each(|which| note!("{which}"));
     let line = step_line();
     let (steady, refused) = partition_countable(&suite.select(protocols)?);
     let counts = match steady.is_empty() {
@@ -169,7 +169,7 @@ mod tests {
     use std::time::Instant;
 
     use consensus_bench_gate::gate::policy::Policy;
-    use consensus_bench_gate::gate::{built_in_plans, count_rows};
+    use consensus_bench_gate::gate::{built_in_scenarios, count_rows};
     use consensus_bench_run::run::stoppable;
 
     use super::toy::{Slip, WithSlip};
@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn row_skipped_by_time_limit_keeps_its_committed_counts() {
         let scenarios =
-            built_in_plans(&Policy::parse(Path::new("policy.toml"), POLICY).unwrap().exact).unwrap();
+            built_in_scenarios(&Policy::parse(Path::new("policy.toml"), POLICY).unwrap().exact).unwrap();
         let suite = suite().select(&["good".into()]).unwrap();
         let counted = |limit| {
             stoppable(limit, || Counts::from(count_rows(&suite, &scenarios, |_| {}).unwrap())).unwrap()

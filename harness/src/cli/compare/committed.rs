@@ -4,9 +4,8 @@ use consensus_bench_compare::view::screen;
 use consensus_bench_compare::{ExactChange, ExactComparison, compare_rows_exact, other_settings, row_of};
 use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::metric::Key;
-use consensus_bench_data::plan::{Plans, Work};
-use consensus_bench_data::results::Better;
-use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_data::results::{Better, RowOfRun, ScenarioResult};
+use consensus_bench_data::scenario::{Scenarios, Work};
 use consensus_bench_gate::gate::count_named;
 use consensus_bench_gate::gate::output::OutputFormat;
 use consensus_bench_judge::committed::{ReferenceSource, UnitAndDirection, judge_values};
@@ -27,13 +26,14 @@ impl Compare {
     pub(super) fn compare_with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
         let (recorded, _) = store.locate(&self.b)?;
         let committed = store.exact_baseline()?;
-        let built_in = Plans::of_profile("quick")?;
+        let built_in = Scenarios::of_profile("quick")?;
         let rows = recorded
             .rows()
             .map(|one| (one.row, difference_from_committed(one, &committed, &built_in, suite)));
         // Only the row of a path has the counts of a workload.
-        let is_path =
-            |row: &str| recorded.rows().any(|one| one.row.plan.work == Work::Path && row_of(one.row) == row);
+        let is_path = |row: &str| {
+            recorded.rows().any(|one| one.row.scenario.work == Work::Path && row_of(one.row) == row)
+        };
         let of_runs =
             committed.metrics().filter(|(row, metric)| count_named(metric).is_none() || is_path(row));
         let of_runs = of_runs
@@ -108,7 +108,7 @@ fn report_of(comparison: &ExactComparison, recorded: &NamedRuns, policy: &Policy
 fn difference_from_committed(
     RowOfRun { run, row }: RowOfRun,
     committed: &ExactValues,
-    built_in: &Plans,
+    built_in: &Scenarios,
     suite: &Suite,
 ) -> Option<String> {
     let registration = suite.get(&row.protocol).ok();
@@ -123,12 +123,13 @@ fn difference_from_committed(
         return other_settings(row, &usual);
     }
     other_settings(row, &usual).or_else(|| {
-        let mut plan = built_in.all.iter().find(|plan| plan.name == row.plan.name)?.clone();
+        let mut scenario = built_in.all.iter().find(|scenario| scenario.name == row.scenario.name)?.clone();
         // Counts of other seeds are committed too, in rows of their own.
-        plan.seed = row.plan.seed;
+        scenario.seed = row.scenario.seed;
         // A protocol that does not support the scenario's cluster size runs with another size.
-        let plan = registration.map_or(plan.clone(), |one| job_of(one, &plan, Limits::default()).plan);
-        let expected = Row { plan, ..row.clone() };
+        let scenario =
+            registration.map_or(scenario.clone(), |one| job_of(one, &scenario, Limits::default()).scenario);
+        let expected = ScenarioResult { scenario, ..row.clone() };
         Some(expected.task().difference(&row.task())?.to_string())
     })
 }

@@ -1,9 +1,8 @@
 //! Describes the cluster and the settings under which the rows of an answer ran.
 
 use consensus_bench_data::analysis::describe_work_beside;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::{StorageConfig, TransportKind, Work};
 use protocol_core::Operation;
 
 use crate::full::describe_links;
@@ -12,26 +11,27 @@ use crate::quantity::counted;
 
 /// Returns a sentence with the conditions that all rows share, followed by their settings and any difference in their
 /// work. The rows' names have what differs between rows of one protocol.
-pub fn describe_conditions(rows: &[&Row]) -> String {
-    let common = |of: &dyn Fn(&Row) -> Option<String>| {
+pub fn describe_conditions(rows: &[&ScenarioResult]) -> String {
+    let common = |of: &dyn Fn(&ScenarioResult) -> Option<String>| {
         let first = of(rows.first()?)?;
         rows.iter().all(|row| of(row).as_ref() == Some(&first)).then_some(first)
     };
-    let is_workload = rows.iter().any(|row| row.plan.work == Work::Path);
+    let is_workload = rows.iter().any(|row| row.scenario.work == Work::Path);
     let parts = [
         describe_sizes(rows),
-        common(&|row| Some(format!("{}-byte commands", row.plan.payload_bytes))),
+        common(&|row| Some(format!("{}-byte commands", row.scenario.payload_bytes))),
         common(&|row| {
             Some(
                 describe_network(row).to_string()
-                    + &describe_links(&row.plan)
+                    + &describe_links(&row.scenario)
                         .map(|links| format!(" (links: {links})"))
                         .unwrap_or_default(),
             )
         }),
         common(&|row| {
             Some(
-                if row.plan.storage == StorageConfig::Wal { "logs on disk" } else { "logs in memory" }.into(),
+                if row.scenario.storage == StorageConfig::Wal { "logs on disk" } else { "logs in memory" }
+                    .into(),
             )
         }),
     ];
@@ -46,8 +46,8 @@ pub fn describe_conditions(rows: &[&Row]) -> String {
 }
 
 /// Describes the work in which protocols with the same guarantee differ, as in `pbft-signed with signed commands`.
-fn describe_work(rows: &[&Row]) -> String {
-    let own_work = |row: &Row| {
+fn describe_work(rows: &[&ScenarioResult]) -> String {
+    let own_work = |row: &ScenarioResult| {
         let peers =
             rows.iter().filter(|other| other.promise == row.promise && other.protocol != row.protocol);
         // Differences that a sweep makes are in the rows' names.
@@ -59,22 +59,24 @@ fn describe_work(rows: &[&Row]) -> String {
 }
 
 /// Describes the cluster sizes, as in `3 replicas (pbft: 4)`. Returns `None` where the sizes are lines of a table.
-fn describe_sizes(rows: &[&Row]) -> Option<String> {
+fn describe_sizes(rows: &[&ScenarioResult]) -> Option<String> {
     let first = rows.first()?;
-    if matches!(first.plan.work, Work::Scalability(_) | Work::Exact(_)) {
+    if matches!(first.scenario.work, Work::Scalability(_) | Work::Exact(_)) {
         return None;
     }
-    let size = |row: &Row| (row.plan.replicas != first.plan.replicas).then(|| row.plan.replicas.to_string());
+    let size = |row: &ScenarioResult| {
+        (row.scenario.replicas != first.scenario.replicas).then(|| row.scenario.replicas.to_string())
+    };
     let others: Vec<_> =
         group_by_text(rows, size).into_iter().map(|(size, names)| format!("{names}: {size}")).collect();
-    let usual = counted(first.plan.replicas, "replica");
+    let usual = counted(first.scenario.replicas, "replica");
     Some(if others.is_empty() { usual } else { format!("{usual} ({})", others.join("; ")) })
 }
 
-fn describe_network(row: &Row) -> &'static str {
-    if row.plan.work.is_virtual() {
+fn describe_network(row: &ScenarioResult) -> &'static str {
+    if row.scenario.work.is_virtual() {
         "simulated time"
-    } else if row.plan.network.kind == TransportKind::Tcp {
+    } else if row.scenario.network.kind == TransportKind::Tcp {
         "messages over TCP"
     } else {
         "messages without sockets"
@@ -83,8 +85,8 @@ fn describe_network(row: &Row) -> &'static str {
 
 /// Lists the settings that all rows of a protocol share. The share of reads has a note of its own, and a way of reading
 /// that is switched off needs none.
-fn describe_settings(rows: &[&Row]) -> String {
-    let shared = |row: &Row| {
+fn describe_settings(rows: &[&ScenarioResult]) -> String {
+    let shared = |row: &ScenarioResult| {
         let is_shared = |(name, value): &(&String, &f64)| {
             let mut namesakes = rows.iter().filter(|other| other.protocol == row.protocol);
             let is_unused_mode = [Operation::LOG_READS.name, Operation::LEASE_READS.name]

@@ -1,8 +1,7 @@
 //! The answers of counts and latencies in virtual time, with a line for each topology, cluster size and load.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{ExactCell, RateLimit};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ExactCell, RateLimit, ScenarioResult};
 use consensus_bench_data::scenario::ExactPlan;
 
 use super::grid::{Case, Grid};
@@ -41,7 +40,7 @@ const RECOVERY_LEGEND: &str = "Recovery is the time from a crash of the leader, 
 const HAND_OVER_LEGEND: &str =
     "A failed hand-over is the time for which writes wait when the leader's chosen successor is cut off.";
 
-pub(super) fn answer(first: &Row, plan: &ExactPlan, named: &NamedRows) -> Answer {
+pub(super) fn answer(first: &ScenarioResult, plan: &ExactPlan, named: &NamedRows) -> Answer {
     let has_places = plan.topologies.len() > 1;
     let cells: Vec<_> = named
         .shown
@@ -74,7 +73,7 @@ pub(super) fn answer(first: &Row, plan: &ExactPlan, named: &NamedRows) -> Answer
             cases,
         )
     };
-    let is_deployed = first.plan.deployment.is_some();
+    let is_deployed = first.scenario.deployment.is_some();
     let columns: Vec<_> = TIMES.into_iter().chain(is_deployed.then_some(LIMIT)).collect();
     let times = grid("Commits per second, and response times at the clients", 3, &columns)
         .with_findings(has(metric::RECOVERY_NS).then(|| RECOVERY_LEGEND.into()));

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::{Clock, Episode, EventKind, EventLoad, TIMELINE};
-use consensus_bench_data::results::{FaultResult, NumberKind};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::FaultKind;
+use consensus_bench_data::results::{FaultResult, NumberKind, ScenarioResult};
+use consensus_bench_data::scenario::{Clock, Episode, EventKind, EventLoad, FaultKind, TIMELINE};
 use consensus_bench_stats::median;
 
 use super::grid::{Case, Grid, Heading};
@@ -21,10 +19,10 @@ use crate::numbers::fault_number;
 use crate::quantity::{self, counted, in_unit};
 use crate::timeline::describe_timeline;
 
-type EventCell = fn(&Row, &FaultResult) -> Option<Shown>;
+type EventCell = fn(&ScenarioResult, &FaultResult) -> Option<Shown>;
 
-pub(super) fn answer(first: &Row, load: &EventLoad, named: &NamedRows) -> Answer {
-    let episodes = first.plan.episodes();
+pub(super) fn answer(first: &ScenarioResult, load: &EventLoad, named: &NamedRows) -> Answer {
+    let episodes = first.scenario.episodes();
     let are_faults = episodes.iter().all(|episode| episode.procedures().next().is_none());
     let noun = if are_faults { "fault" } else { "event" };
     let (headings, cells): (Vec<_>, Vec<_>) = columns(noun).into_iter().unzip();
@@ -52,8 +50,10 @@ pub(super) fn answer(first: &Row, load: &EventLoad, named: &NamedRows) -> Answer
                 .chain(describe_service(named)),
         );
     }
-    let rates =
-        named.all.iter().filter_map(|row| Some(in_unit(row.plan.episodes().first()?.load.rate_per_s, "1/s")));
+    let rates = named
+        .all
+        .iter()
+        .filter_map(|row| Some(in_unit(row.scenario.episodes().first()?.load.rate_per_s, "1/s")));
     let rate = crate::distinct(rates.collect::<Vec<_>>().iter().map(String::as_str)).join(" or ");
     let about = match &episodes[..] {
         [only] if only.is_timeline() => {
@@ -99,13 +99,13 @@ fn columns(noun: &str) -> Vec<(Heading, EventCell)> {
     ]
 }
 
-fn number(row: &Row, fault: &FaultResult, key: &Key) -> Option<Shown> {
+fn number(row: &ScenarioResult, fault: &FaultResult, key: &Key) -> Option<Shown> {
     fault_number(row, fault, key).map(Shown::from)
 }
 
 /// Returns the median rate of the commands that were both due and acknowledged during a fault. A procedure is too short
 /// for a rate, and a timeline has calm periods between its faults.
-fn rate_during(_: &Row, fault: &FaultResult) -> Option<Shown> {
+fn rate_during(_: &ScenarioResult, fault: &FaultResult) -> Option<Shown> {
     if fault.fault == TIMELINE || fault.metrics.is_empty() || fault.metric(metric::CHANGED_NS).is_some() {
         return None;
     }
@@ -130,9 +130,11 @@ fn describe_episode(episode: &Episode) -> String {
 
 /// Returns a sentence for each set of episodes whose cluster has another size than the scenario's.
 fn describe_sizes(named: &NamedRows) -> Vec<String> {
-    let of_row = |row: &Row| {
+    let of_row = |row: &ScenarioResult| {
         let mut by_size = BTreeMap::<usize, Vec<String>>::new();
-        for episode in row.plan.episodes().iter().filter(|episode| episode.members != row.plan.replicas) {
+        for episode in
+            row.scenario.episodes().iter().filter(|episode| episode.members != row.scenario.replicas)
+        {
             by_size.entry(episode.members).or_default().push(episode.name.replace('_', " "));
         }
         let sizes = by_size.iter().map(|(size, names)| format!("{size} replicas in {}", names.join(", ")));
@@ -175,7 +177,7 @@ fn describe_service(named: &NamedRows) -> Vec<String> {
         let except = if lines.is_empty() { "" } else { ", with these exceptions" };
         lines.insert(0, format!("100 % {what}{except}."));
     }
-    // A procedure has no share, because its length is no part of the plan.
+    // A procedure has no share, because its length is no part of the scenario.
     for &row in &named.shown {
         let failures = row.faults.iter().filter(|fault| share(row, fault).is_none()).filter_map(|fault| {
             let failed: u64 = fault.cycles.iter().map(|cycle| cycle.failed).sum();
@@ -209,7 +211,7 @@ fn repetitions_note(load: &EventLoad, episodes: &[Episode]) -> Option<String> {
 
 /// Names the faults that exceed what a protocol tolerates.
 fn tolerance_note(named: &NamedRows) -> Option<String> {
-    let beyond = |row: &Row| {
+    let beyond = |row: &ScenarioResult| {
         let faults = row.faults.iter().filter(|fault| !fault.tolerated && fault.not_measured.is_none());
         faults.map(|fault| fault.fault.replace('_', " ")).reduce(|all, one| format!("{all}, {one}"))
     };
@@ -221,8 +223,8 @@ fn tolerance_note(named: &NamedRows) -> Option<String> {
 }
 
 /// Says how to get a p99 that has too few samples.
-fn samples_note(first: &Row, named: &NamedRows) -> Option<String> {
-    let lacks = |row: &Row| {
+fn samples_note(first: &ScenarioResult, named: &NamedRows) -> Option<String> {
+    let lacks = |row: &ScenarioResult| {
         let mut numbers =
             row.faults.iter().filter_map(|fault| fault_number(row, fault, metric::RESPONSE_NS_P99_DURING));
         numbers.any(|number| number.kind == NumberKind::Absent)

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{Number, NumberKind};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Number, NumberKind, ScenarioResult};
 use textwrap::core::display_width;
 
 use super::NamedRows;
@@ -42,7 +41,7 @@ struct Line {
 
 /// The values of one row in one case of whatever the run varied, such as a fault or a cluster size.
 pub(super) struct Case<'a> {
-    pub(super) row: &'a Row,
+    pub(super) row: &'a ScenarioResult,
     /// The texts that name the case.
     pub(super) keys: Vec<String>,
     pub(super) cells: Vec<Option<Shown>>,
@@ -79,7 +78,7 @@ impl Grid {
         heads: &[&str],
         cases: impl IntoIterator<Item = Case<'a>>,
     ) -> Grid {
-        let mut last: Option<(&Row, String)> = None;
+        let mut last: Option<(&ScenarioResult, String)> = None;
         let mut lines = Vec::new();
         for Case { row, keys, cells } in cases {
             // Naming a row compares it with all others, and a row may have hundreds of cases.
@@ -132,10 +131,10 @@ impl Grid {
         headings: &[Heading],
         cases: &[Case],
     ) -> Vec<Grid> {
-        let has_cases = |row: &&Row| cases.iter().any(|case| std::ptr::eq(case.row, *row));
+        let has_cases = |row: &&ScenarioResult| cases.iter().any(|case| std::ptr::eq(case.row, *row));
         let rows: Vec<_> = named.shown.iter().copied().filter(has_cases).collect();
         // Each setting in a name gets a line of the heading.
-        let stacked = |row: &&Row| named.name(row).replace(' ', "\n") + &named.marks(row);
+        let stacked = |row: &&ScenarioResult| named.name(row).replace(' ', "\n") + &named.marks(row);
         let stacked_names: Vec<_> = rows.iter().map(stacked).collect();
         let mut lines: Vec<(&[String], Vec<Option<&Case>>)> = Vec::new();
         let mut places = BTreeMap::new();

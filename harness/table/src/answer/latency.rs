@@ -1,7 +1,7 @@
 //! The answer of the latency measurement: the distribution of response times, and the parts of a request's time.
 
 use consensus_bench_data::metric::{self, Key, Variant};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 
 use super::grid::Grid;
 use super::loads::{PERCENTILES, asks_for_reads, constant, samples_note};
@@ -22,7 +22,7 @@ const PARTS_LEGEND: &str = "Submission lasts until a replica accepts the command
 const FSYNC_LEGEND: &str =
     "Own fsync is that replica's alone. The rest of consensus includes the fsyncs of the others.";
 
-pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
+pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
     if asks_for_reads(named) {
         return constant(first, named);
     }
@@ -47,12 +47,12 @@ pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
 }
 
 fn caption(named: &NamedRows) -> String {
-    let rate = |row: &&Row| offered_rates(row.measured_intervals());
+    let rate = |row: &&ScenarioResult| offered_rates(row.measured_intervals());
     let rates: Vec<_> = named.shown.iter().filter_map(rate).collect();
     format!("Response times at {}", crate::distinct(rates.iter().map(String::as_str)).join(" or "))
 }
 
-/// Returns the column of one statistic. Older results exclude stalls from only some percentiles, which could then be
+/// Returns the column of one statistic. A stored row may exclude stalls from only some percentiles, which could then be
 /// out of order, so their line covers all requests.
 fn statistic_column(key: &'static Key) -> Column {
     Column::number(key.quantity().head, move |row| {

@@ -1,8 +1,9 @@
 //! The answers of phases of load: the response times under a constant load, and the course of a stress test.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{FEWEST_BEYOND, FOLLOWS_MARK, NO_OP, NumberKind, PhaseResult};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{
+    FEWEST_BEYOND, FOLLOWS_MARK, NO_OP, NumberKind, PhaseResult, ScenarioResult,
+};
 use consensus_bench_data::scenario::PhaseKind;
 use consensus_bench_run::measure::outlasted_stress;
 use protocol_core::Operation;
@@ -28,15 +29,15 @@ const UP_TO_P99: usize = 4;
 /// A suggested run takes this multiple of the samples that it needs, because stalls of the machine exclude some.
 const SAMPLE_MARGIN: f64 = 4.0 / 3.0;
 
-pub(super) fn load(first: &Row, named: &NamedRows) -> Answer {
+pub(super) fn load(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let mut answer = if is_stress(first) { stress(first, named) } else { constant(first, named) };
-    if first.plan.phases.iter().filter(|phase| phase.kind != PhaseKind::WarmUp).count() > 1 {
+    if first.scenario.phases.iter().filter(|phase| phase.kind != PhaseKind::WarmUp).count() > 1 {
         answer.grids.push(phases(named));
     }
     answer
 }
 
-fn stress(first: &Row, named: &NamedRows) -> Answer {
+fn stress(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let mut answer = Answer::of_layout(named);
     let recovery = named.names(|row| !outlasted_stress(row)).map_or("", |_| {
         " The overload went on for the time beside it. The time to recover counts from then until p99 is within 10 % of \
@@ -63,7 +64,7 @@ fn stress(first: &Row, named: &NamedRows) -> Answer {
 
 /// Returns the response times of the measured phase. If the samples are too few for p99, the highest percentile that
 /// they allow stands beside it.
-pub(super) fn constant(first: &Row, named: &NamedRows) -> Answer {
+pub(super) fn constant(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let is_split = asks_for_reads(named);
     let times = if is_split {
         vec![
@@ -98,11 +99,11 @@ pub(super) fn constant(first: &Row, named: &NamedRows) -> Answer {
 /// Returns whether the run set a share of reads, and has their response times. Registers read under any load, while the
 /// protocols beside them may have no reads.
 pub(super) fn asks_for_reads(named: &NamedRows) -> bool {
-    let reads = |row: &&Row| {
+    let reads = |row: &&ScenarioResult| {
         row.settings.contains_key(Operation::READ_PERCENT.name)
             && row.metric(metric::READ_RESPONSE_NS_P50).is_some()
     };
-    let writes_only = |row: &&Row| row.read_percent().is_none() && row.protocol != NO_OP;
+    let writes_only = |row: &&ScenarioResult| row.read_percent().is_none() && row.protocol != NO_OP;
     named.shown.iter().any(reads) && !named.shown.iter().any(writes_only)
 }
 
@@ -121,8 +122,9 @@ fn phases(named: &NamedRows) -> Grid {
     let case = |row, phase: &PhaseResult| {
         let plain = |key: &Key| phase.metrics.iter().find(|metric| metric.key == key);
         let success = plain(metric::SUCCESS_RATIO).map(|success| success.value);
-        let time =
-            |key: &Key| Some(Shown::from(Row::number_with_success(row, phase.headline(key)?, success)));
+        let time = |key: &Key| {
+            Some(Shown::from(ScenarioResult::number_with_success(row, phase.headline(key)?, success)))
+        };
         let cells = vec![
             offered_rates(&phase.intervals).map(Shown::text),
             plain(metric::THROUGHPUT_PER_S).map(|rate| Shown::in_unit(rate.value, "1/s")),
@@ -139,8 +141,8 @@ fn phases(named: &NamedRows) -> Grid {
 }
 
 /// Describes a row's latency target, as in `p99 ≤ 100 ms with 95 % success`.
-pub(super) fn describe_target(row: &Row) -> String {
-    let target = row.plan.target;
+pub(super) fn describe_target(row: &ScenarioResult) -> String {
+    let target = row.scenario.target;
     format!("p99 ≤ {} ms with {} success", target.response_p99_ms, quantity::share(target.success))
 }
 
@@ -150,8 +152,12 @@ fn lacks(named: &NamedRows, key: &Key) -> bool {
 }
 
 /// Says how many samples the missing ones among these percentiles need, and which flags give them.
-pub(super) fn samples_note(first: &Row, named: &NamedRows, percentiles: &[(&Key, f64)]) -> Option<String> {
-    let phase = first.plan.measured_phases().next()?;
+pub(super) fn samples_note(
+    first: &ScenarioResult,
+    named: &NamedRows,
+    percentiles: &[(&Key, f64)],
+) -> Option<String> {
+    let phase = first.scenario.measured_phases().next()?;
     let missing = percentiles.iter().filter(|(key, _)| lacks(named, key));
     let needs: Vec<_> =
         missing.map(|(key, quantile)| (key, (FEWEST_BEYOND / (1.0 - quantile)).round())).collect();

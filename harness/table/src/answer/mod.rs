@@ -13,9 +13,8 @@ mod rates;
 mod resources;
 mod sizes;
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Number, Outcome};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Number, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Work;
 use consensus_bench_process::output::{own_file_flag, with_own_command};
 
 pub use conditions::describe_conditions;
@@ -37,10 +36,10 @@ pub struct Answer {
 
 impl Answer {
     /// Returns the whole answer of these rows.
-    pub fn of(rows: &[&Row]) -> Answer {
+    pub fn of(rows: &[&ScenarioResult]) -> Answer {
         let Some(first) = rows.first() else { return Answer::default() };
         let named = &NamedRows::of(rows);
-        let mut answer = match &first.plan.work {
+        let mut answer = match &first.scenario.work {
             Work::Load if is_rising(first) => rates::ramp(first, named),
             Work::Load => loads::load(first, named),
             Work::Latency => latency::answer(first, named),
@@ -58,7 +57,7 @@ impl Answer {
 
     /// Returns one line for each row where the kind of work has such a form, and otherwise the whole answer. The overview
     /// prints this, because it has to fit one screen.
-    pub fn short(rows: &[&Row]) -> Answer {
+    pub fn short(rows: &[&ScenarioResult]) -> Answer {
         if Layout::of(rows).short.is_empty() {
             Answer::of(rows)
         } else {
@@ -80,42 +79,42 @@ impl Answer {
 
 /// Returns whether the answer shows the response times of the measured phase, to which the notes on response times
 /// refer.
-pub fn shows_measured_phase(rows: &[&Row]) -> bool {
+pub fn shows_measured_phase(rows: &[&ScenarioResult]) -> bool {
     rows.iter().all(|row| row.throughput.is_none() && !is_rising(row))
 }
 
 /// The rows of one answer, with their names.
 struct NamedRows<'a> {
-    all: &'a [&'a Row],
+    all: &'a [&'a ScenarioResult],
     /// The rows whose numbers may be shown.
-    shown: Vec<&'a Row>,
+    shown: Vec<&'a ScenarioResult>,
     names: RowNames<'a>,
 }
 
 impl<'a> NamedRows<'a> {
-    fn of(all: &'a [&'a Row]) -> NamedRows<'a> {
+    fn of(all: &'a [&'a ScenarioResult]) -> NamedRows<'a> {
         NamedRows { all, shown: shown_rows(all).collect(), names: RowNames::among(all.iter().copied()) }
     }
 
     /// Returns a row's name for a sentence.
-    fn name(&self, row: &Row) -> String {
+    fn name(&self, row: &ScenarioResult) -> String {
         self.names.of(row)
     }
 
     /// Returns the names of the shown rows that meet a condition as a list, or `None` if no row does.
-    fn names(&self, condition: impl Fn(&Row) -> bool) -> Option<String> {
+    fn names(&self, condition: impl Fn(&ScenarioResult) -> bool) -> Option<String> {
         let names: Vec<_> =
             self.shown.iter().filter(|row| condition(row)).map(|row| self.name(row)).collect();
         (!names.is_empty()).then(|| names.join(", "))
     }
 
     /// Returns a row's name for a table, with its marks.
-    fn marked_name(&self, row: &Row) -> String {
+    fn marked_name(&self, row: &ScenarioResult) -> String {
         self.name(row) + &self.marks(row)
     }
 
     /// Returns the marks of a row that was disturbed, interrupted or mostly queueing, each after a space.
-    fn marks(&self, row: &Row) -> String {
+    fn marks(&self, row: &ScenarioResult) -> String {
         let marks = [
             (!row.disturbed.is_empty(), "*"),
             (row.outcome == Outcome::Interrupted, "†"),
@@ -127,6 +126,10 @@ impl<'a> NamedRows<'a> {
 }
 
 /// Returns the command that runs a row's scenario, for a remedy that adds a flag to it.
-fn run_command(row: &Row) -> String {
-    with_own_command(format!("`cargo consensus-bench run{} --scenario {}`", own_file_flag(), row.plan.name))
+fn run_command(row: &ScenarioResult) -> String {
+    with_own_command(format!(
+        "`cargo consensus-bench run{} --scenario {}`",
+        own_file_flag(),
+        row.scenario.name
+    ))
 }

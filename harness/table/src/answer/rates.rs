@@ -1,8 +1,7 @@
 //! The answers of a rising load and of the search for the highest rate: four rates, and every step that led to them.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{CurvePoint, Interval, Metric, Number};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{CurvePoint, Interval, Metric, Number, ScenarioResult};
 use consensus_bench_run::measure::meets_target;
 
 use super::grid::{Case, Grid};
@@ -19,13 +18,14 @@ const STEP_LEGEND: &str = "Committed counts the answers that arrived during a st
 const YOUNG_FACTOR: f64 = 1.2;
 
 /// Returns the answer of a load that rises in steps.
-pub(super) fn ramp(first: &Row, named: &NamedRows) -> Answer {
-    let sustainable =
-        |row: &Row| best_step(row, |step| step.was_sent() && meets_target(step, &row.plan.target));
+pub(super) fn ramp(first: &ScenarioResult, named: &NamedRows) -> Answer {
+    let sustainable = |row: &ScenarioResult| {
+        best_step(row, |step| step.was_sent() && meets_target(step, &row.scenario.target))
+    };
     let columns = [
         Column::number("sustainable", sustainable),
-        Column::number("optimal", |row| best_step(row, |step| step.pace() >= row.plan.target.success)),
-        Column::number("maximum", Row::reached_rate),
+        Column::number("optimal", |row| best_step(row, |step| step.pace() >= row.scenario.target.success)),
+        Column::number("maximum", ScenarioResult::reached_rate),
         average_column(),
         offered_rate_column(),
     ];
@@ -49,7 +49,7 @@ pub(super) fn ramp(first: &Row, named: &NamedRows) -> Answer {
 }
 
 /// Returns the answer of a search for the highest rate.
-pub(super) fn search(first: &Row, named: &NamedRows) -> Answer {
+pub(super) fn search(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let has_ramp = measured_ramp(first).is_some();
     let columns = [
         Column::new("sustainable", |row| {
@@ -64,7 +64,7 @@ pub(super) fn search(first: &Row, named: &NamedRows) -> Answer {
         "Sustainable is the highest rate that kept p99 ≤ {} with {} success and no growing queue. {} CPU time is that of \
          all replicas at saturation.",
         latency_targets(named.shown.iter().copied()).unwrap_or_default(),
-        quantity::share(first.plan.target.success),
+        quantity::share(first.scenario.target.success),
         define_other_rates(first)
     );
     let limits =
@@ -85,23 +85,23 @@ pub(super) fn search(first: &Row, named: &NamedRows) -> Answer {
     Answer { about: "the highest rate that meets the latency target".into(), grids, notes: Vec::new() }
 }
 
-fn define_other_rates(first: &Row) -> String {
+fn define_other_rates(first: &ScenarioResult) -> String {
     let average = if measured_ramp(first).is_some() { " The average is that of the whole ramp." } else { "" };
-    let success = quantity::share(first.plan.target.success);
+    let success = quantity::share(first.scenario.target.success);
     format!(
         "Optimal is the best step that committed {success} of its load, however slowly, and the maximum the best of all.{average}"
     )
 }
 
 /// Returns the ratio of the last rate to the first of a row's measured phase, or `None` if its load is constant.
-fn measured_ramp(row: &Row) -> Option<f64> {
-    let phase = row.plan.measured_ramp()?;
+fn measured_ramp(row: &ScenarioResult) -> Option<f64> {
+    let phase = row.scenario.measured_ramp()?;
     phase.ramp.map(|_| (phase.last_rate_per_s() / phase.rate_per_s).max(1.0))
 }
 
 /// Returns the steps of a row's ramp, which has none under a constant load.
-fn steps(row: &Row) -> impl Iterator<Item = &Interval> {
-    let has_ramp = row.plan.measured_ramp().is_some();
+fn steps(row: &ScenarioResult) -> impl Iterator<Item = &Interval> {
+    let has_ramp = row.scenario.measured_ramp().is_some();
     row.measured_intervals().filter(move |_| has_ramp)
 }
 
@@ -111,14 +111,14 @@ fn average_column() -> Column {
 
 /// Returns the highest commit rate among the steps that meet a condition. If that is the rate that the ramp reached, it
 /// is a bound whenever that one is.
-fn best_step(row: &Row, condition: impl Fn(&Interval) -> bool) -> Option<Number> {
+fn best_step(row: &ScenarioResult, condition: impl Fn(&Interval) -> bool) -> Option<Number> {
     let per_s = steps(row).filter(|step| condition(step)).map(Interval::committed_per_s).reduce(f64::max)?;
     let reached = row.reached_rate().filter(|reached| reached.metric.value == per_s);
     Some(reached.unwrap_or_else(|| Number::of(&Metric::measured(metric::MAXIMUM_PER_S, per_s, None, 1))))
 }
 
 /// Names the rate from which the ramp would pass the limit of a row that it did not reach.
-fn higher_rate_remedy(named: &NamedRows, row: &Row) -> Option<String> {
+fn higher_rate_remedy(named: &NamedRows, row: &ScenarioResult) -> Option<String> {
     let span = measured_ramp(row).filter(|_| row.ramp_ended_early())?;
     let reached_per_s = row.reached_rate()?.metric.value;
     let capacity = row.metric(metric::ESTIMATED_CAPACITY_PER_S).filter(|found| found.value > reached_per_s);
@@ -139,7 +139,7 @@ fn higher_rate_remedy(named: &NamedRows, row: &Row) -> Option<String> {
 }
 
 /// Describes what keeps a row from sustaining a higher rate.
-fn describe_limit(row: &Row) -> Option<String> {
+fn describe_limit(row: &ScenarioResult) -> Option<String> {
     let found = row.throughput.as_ref()?;
     if let Some(why) = limit_of_search(row) {
         return Some(format!("it may sustain more ({why})"));
@@ -165,7 +165,7 @@ fn describe_limit(row: &Row) -> Option<String> {
 }
 
 /// Returns the steps of the ramp and the probes of the search, by ascending rate.
-fn search_cases(row: &Row) -> Vec<Case<'_>> {
+fn search_cases(row: &ScenarioResult) -> Vec<Case<'_>> {
     let of_ramp = steps(row).map(|step| (step.offered_per_s, "ramp", ramp_case(row, step)));
     let curve = row.throughput.iter().flat_map(|found| &found.curve);
     let of_search = curve.map(|point| {
@@ -177,21 +177,21 @@ fn search_cases(row: &Row) -> Vec<Case<'_>> {
     cases.into_iter().map(|(.., case)| case).collect()
 }
 
-fn ramp_case<'a>(row: &'a Row, step: &Interval) -> Case<'a> {
+fn ramp_case<'a>(row: &'a ScenarioResult, step: &Interval) -> Case<'a> {
     let point = CurvePoint {
         offered_per_s: step.offered_per_s,
         achieved_per_s: step.committed_per_s(),
         success: step.success(),
         p50_ns: step.p50_ns,
         p99_ns: step.p99_ns,
-        held: meets_target(step, &row.plan.target),
+        held: meets_target(step, &row.scenario.target),
         generator_kept_up: step.was_sent(),
         confirming: false,
     };
     probe_case(row, &point)
 }
 
-fn probe_case<'a>(row: &'a Row, point: &CurvePoint) -> Case<'a> {
+fn probe_case<'a>(row: &'a ScenarioResult, point: &CurvePoint) -> Case<'a> {
     let time = |key: &Key, ns: u64| {
         Some(Shown::from(
             row.number_with_success(&Metric::measured(key, ns as f64, None, 1), Some(point.success)),

@@ -1,8 +1,7 @@
 //! The answer of the resource measurement: CPU, memory, network and storage under a constant load, and the bottlenecks.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Bottleneck, NO_OP, Resource, Severity};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Bottleneck, NO_OP, Resource, ScenarioResult, Severity};
 use consensus_bench_data::summary::{MEMORY_COMMANDS, resident_memory};
 
 use super::grid::Grid;
@@ -15,7 +14,7 @@ use crate::quantity;
 /// The rule for limits of the machine. What it finds about memory is growth, which limits nothing yet.
 const MACHINE_RULE: &str = "resource-constraint";
 
-pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
+pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let cpu_and_memory = [
         offered_rate_column(),
         Column::metric(metric::RESPONSE_NS_P99),
@@ -59,7 +58,7 @@ fn storage_column(head: &str, key: &'static Key) -> Column {
 
 /// Returns a sentence for each bottleneck that affects the numbers, and one for the rows that have none.
 fn bottlenecks(named: &NamedRows) -> Vec<String> {
-    let is_judged = |row: &Row| row.protocol != NO_OP && row.resources.is_some();
+    let is_judged = |row: &ScenarioResult| row.protocol != NO_OP && row.resources.is_some();
     let mut lines = Vec::new();
     for row in named.shown.iter().filter(|row| is_judged(row)) {
         let line = |found: &Bottleneck| {
@@ -87,7 +86,7 @@ fn bottlenecks(named: &NamedRows) -> Vec<String> {
     lines
 }
 
-fn major_bottlenecks(row: &Row) -> impl Iterator<Item = &Bottleneck> {
+fn major_bottlenecks(row: &ScenarioResult) -> impl Iterator<Item = &Bottleneck> {
     row.resources.iter().flat_map(|used| &used.bottlenecks).filter(|found| found.severity > Severity::Low)
 }
 

@@ -1,9 +1,8 @@
 //! The answers of scalability: rate and response time by cluster size and clients, and the costs of many groups.
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::plan::groups_in;
-use consensus_bench_data::results::{Scalability, ScalabilityCell};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::groups_in;
+use consensus_bench_data::results::{Scalability, ScalabilityCell, ScenarioResult};
 
 use super::grid::{Case, Grid, Heading};
 use super::{Answer, NamedRows};
@@ -48,7 +47,11 @@ pub(super) fn sweep(named: &NamedRows) -> Answer {
 }
 
 /// Returns the line of one cluster size, whose `cells` are ordered by their clients.
-fn size_case<'a>(row: &'a Row, found: &Scalability, cells: &[ScalabilityCell]) -> Option<Case<'a>> {
+fn size_case<'a>(
+    row: &'a ScenarioResult,
+    found: &Scalability,
+    cells: &[ScalabilityCell],
+) -> Option<Case<'a>> {
     let fewest = cells.first()?;
     let best = found.best_of(fewest.replicas)?;
     let smallest = found.best_of(found.cells.first()?.replicas).filter(|cell| cell.throughput_per_s > 0.0);
@@ -67,7 +70,7 @@ fn size_case<'a>(row: &'a Row, found: &Scalability, cells: &[ScalabilityCell]) -
     Some(Case { row, keys: vec![fewest.replicas.to_string()], cells })
 }
 
-fn rate(row: &Row, cell: &ScalabilityCell) -> Option<Shown> {
+fn rate(row: &ScenarioResult, cell: &ScalabilityCell) -> Option<Shown> {
     let part = Part::Loop { replicas: cell.replicas, clients: cell.clients };
     row.number(&metric::THROUGHPUT_PER_S.at(part)).map(Shown::from)
 }
@@ -76,10 +79,10 @@ fn mean_response(cell: &ScalabilityCell) -> Option<Shown> {
     Shown::closed_loop_response(cell.clients, cell.throughput_per_s)
 }
 
-pub(super) fn groups(first: &Row, named: &NamedRows) -> Answer {
+pub(super) fn groups(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let counts =
         || named.shown.iter().flat_map(|&row| groups_in(row).into_iter().map(move |count| (row, count)));
-    let grid = |caption: &str, heads: &[&str], cell: &dyn Fn(&Row, u64) -> Vec<Option<Shown>>| {
+    let grid = |caption: &str, heads: &[&str], cell: &dyn Fn(&ScenarioResult, u64) -> Vec<Option<Shown>>| {
         let cases =
             counts().map(|(row, count)| Case { row, keys: vec![count.to_string()], cells: cell(row, count) });
         Grid::listed(
@@ -90,7 +93,8 @@ pub(super) fn groups(first: &Row, named: &NamedRows) -> Answer {
             cases.filter(|case| case.cells.iter().any(Option::is_some)),
         )
     };
-    let number = |row: &Row, count, key: &Key| row.number(&key.at(Part::Groups(count))).map(Shown::from);
+    let number =
+        |row: &ScenarioResult, count, key: &Key| row.number(&key.at(Part::Groups(count))).map(Shown::from);
     let costs = grid(
         "What each idle group costs",
         &["heap", "resident\nmemory", "CPU time\nper second"],

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key, part_of};
-use consensus_bench_data::results::ExactCell;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ExactCell, ScenarioResult};
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::topology;
 
@@ -25,10 +24,10 @@ const LATENCY: &Key = metric::LEADER_LATENCY_NS_P50;
 /// by a few requests.
 const WRITE_LATENCY: &Key = metric::WRITE_LATENCY_NS_P50;
 
-pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
+pub(super) fn layout(first: &ScenarioResult, plan: &ExactPlan, shown: &[&ScenarioResult]) -> Layout {
     let has_places = plan.topologies.len() > 1;
     let load = describe_first_load(plan);
-    let is_deployed = first.plan.deployment.is_some();
+    let is_deployed = first.scenario.deployment.is_some();
     let (about, short) = if is_deployed && !has_places {
         let sizes: BTreeSet<_> = shown.iter().flat_map(|row| cells(row)).map(|cell| cell.replicas).collect();
         (
@@ -57,7 +56,7 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     } else {
         (description_or(first, "load in virtual time"), vec![max_throughput_column()])
     };
-    let details: Vec<fn(&[&Row]) -> String> = match plan.costs.is_none() {
+    let details: Vec<fn(&[&ScenarioResult]) -> String> = match plan.costs.is_none() {
         true if is_deployed => vec![virtual_load_table, exact_table, dissemination_table],
         true => vec![exact_table, dissemination_table],
         false => vec![virtual_load_table],
@@ -88,7 +87,7 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
 
 /// Returns the description of the headline, and a function that finds it among a row's numbers in the short table.
 fn headline_key(plan: &ExactPlan, is_deployed: bool) -> (String, Box<KeyFn>) {
-    let listed = |row: &Row, key: &Key, cell: &ExactCell| key.at(part_of(row, cell));
+    let listed = |row: &ScenarioResult, key: &Key, cell: &ExactCell| key.at(part_of(row, cell));
     let place = plan.topologies.first().cloned().unwrap_or_default();
     if plan.topologies.len() > 1 {
         // Prefer the widest topology except the planet, for which some clusters are too small.
@@ -106,7 +105,7 @@ fn headline_key(plan: &ExactPlan, is_deployed: bool) -> (String, Box<KeyFn>) {
         );
     }
     if is_deployed || !plan.costs.is_none() {
-        let key = move |row: &Row| {
+        let key = move |row: &ScenarioResult| {
             // A deployment's table has a column for each size.
             let smallest = cells(row).iter().map(|cell| cell.replicas).min()?;
             let cell = fastest(cells(row).iter().filter(|cell| !is_deployed || cell.replicas == smallest))?;
@@ -114,23 +113,23 @@ fn headline_key(plan: &ExactPlan, is_deployed: bool) -> (String, Box<KeyFn>) {
         };
         return ("most commits per second".into(), Box::new(key));
     }
-    let key = move |row: &Row| Some(listed(row, metric::MESSAGES_PER_COMMIT, cells(row).first()?));
+    let key = move |row: &ScenarioResult| Some(listed(row, metric::MESSAGES_PER_COMMIT, cells(row).first()?));
     (format!("messages/commit, {}", printable(&place)), Box::new(key))
 }
 
 /// Returns the headline of the first row that has one, with that row's cluster size in the heading.
-fn headline(shown: &[&Row], label: &str, key_of: &KeyFn) -> Option<Headline> {
+fn headline(shown: &[&ScenarioResult], label: &str, key_of: &KeyFn) -> Option<Headline> {
     let metric = shown.iter().find_map(|row| key_of(row))?;
     let head = format!("{label}, {}", quantity::counted(metric.part().replicas()?, "replica"));
     Some(Headline { metric, head })
 }
 
-fn cells(row: &Row) -> &[ExactCell] {
+fn cells(row: &ScenarioResult) -> &[ExactCell] {
     row.exact.as_ref().map_or(&[], |exact| &exact.cells)
 }
 
 /// Returns the cells with the first client count, from the smallest cluster to the largest.
-fn first_load_cells(row: &Row) -> impl DoubleEndedIterator<Item = &ExactCell> + Clone {
+fn first_load_cells(row: &ScenarioResult) -> impl DoubleEndedIterator<Item = &ExactCell> + Clone {
     let all = cells(row);
     all.iter().filter(move |cell| cell.clients == all[0].clients)
 }
@@ -145,7 +144,7 @@ fn describe_first_load(plan: &ExactPlan) -> String {
 
 /// Returns the cell that stands for a topology, with the key of its latency. It is the smallest cluster that has a
 /// replica in every region, or else the largest cluster.
-fn latency_cell<'a>(row: &'a Row, topology: &str) -> Option<(&'static Key, &'a ExactCell)> {
+fn latency_cell<'a>(row: &'a ScenarioResult, topology: &str) -> Option<(&'static Key, &'a ExactCell)> {
     let regions = topology::built_in(topology).map_or(1, |known| known.regions.len());
     let mut here = first_load_cells(row).filter(|cell| cell.topology == topology);
     let cell = here.clone().find(|cell| cell.replicas >= regions).or_else(|| here.next_back())?;
@@ -167,7 +166,7 @@ fn cost_range_column(key: &'static Key) -> Column {
 }
 
 /// Formats the values of the smallest and the largest cluster as a range.
-fn format_size_range(row: &Row, of: impl Fn(&ExactCell) -> Option<String>) -> Option<String> {
+fn format_size_range(row: &ScenarioResult, of: impl Fn(&ExactCell) -> Option<String>) -> Option<String> {
     let mut all = first_load_cells(row).filter_map(of);
     let first = all.next()?;
     Some(

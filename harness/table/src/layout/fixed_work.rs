@@ -1,16 +1,16 @@
 //! The columns of fixed work.
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Lifespan;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Lifespan;
 use consensus_bench_data::summary::{fewer_clients, fixed_commands, was_cut_short};
 
 use super::{Headline, Layout, describe_closed_loop};
 use crate::column::{Column, Shown};
 use crate::quantity;
 
-pub(super) fn layout(first: &Row, work: Lifespan, shown: &[&Row]) -> Layout {
-    let clients = first.plan.clients;
+pub(super) fn layout(first: &ScenarioResult, work: Lifespan, shown: &[&ScenarioResult]) -> Layout {
+    let clients = first.scenario.clients;
     let planned = quantity::count(fixed_commands(work) as f64);
     let rates = || {
         [
@@ -20,7 +20,7 @@ pub(super) fn layout(first: &Row, work: Lifespan, shown: &[&Row]) -> Layout {
                 .with_heading(format!("commits/s with\n{} in flight", fewer_clients(clients))),
         ]
     };
-    let cut_short = |row: &&Row| {
+    let cut_short = |row: &&ScenarioResult| {
         let done = row.number(metric::FIXED_COMMANDS).filter(|_| was_cut_short(row))?.value_text();
         Some(format!(
             "{}: only {done} commands fitted into the time limit, which `limit_s` sets",
@@ -31,7 +31,7 @@ pub(super) fn layout(first: &Row, work: Lifespan, shown: &[&Row]) -> Layout {
         Shown::closed_loop_response(clients, row.metric(metric::THROUGHPUT_PER_S)?.value)
     });
     let has_failures =
-        |row: &&Row| row.metric(metric::SUCCESS_RATIO).is_some_and(|success| success.value < 1.0);
+        |row: &&ScenarioResult| row.metric(metric::SUCCESS_RATIO).is_some_and(|success| success.value < 1.0);
     let success = shown.iter().any(has_failures).then(|| Column::metric(metric::SUCCESS_RATIO));
     let details = [metric::FIXED_COMMANDS, metric::LOG_BYTES_PER_COMMIT].map(Column::metric);
     Layout {

@@ -2,13 +2,13 @@
 
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 
 use super::{Headline, Layout, description_or};
 use crate::column::Column;
 use crate::quantity;
 
-pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
+pub(super) fn layout(first: &ScenarioResult, shown: &[&ScenarioResult]) -> Layout {
     let cost = || {
         Column::text("young → aged commit", |row| {
             let [young, aged] = [metric::YOUNG_NS_PER_COMMIT, metric::AGED_NS_PER_COMMIT]
@@ -24,7 +24,7 @@ pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
             function,
         ]
     };
-    let cut_short = |row: &&Row| {
+    let cut_short = |row: &&ScenarioResult| {
         let planned = quantity::count(row.record.life_planned? as f64);
         let protocol = &row.protocol;
         Some(format!(
@@ -40,7 +40,10 @@ pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
         short: short.collect(),
         notes: shown.iter().filter_map(cut_short).collect(),
         headline: Headline::for_metric(metric::LONGEST_PAUSE_NS),
-        conditions: format!("{} replicas, {}-byte payloads", first.plan.replicas, first.plan.payload_bytes),
+        conditions: format!(
+            "{} replicas, {}-byte payloads",
+            first.scenario.replicas, first.scenario.payload_bytes
+        ),
         full: full
             .chain([metric::AGEING_FACTOR, metric::SETTLED_HEAP_BYTES].map(Column::metric))
             .chain(pause())

@@ -1,10 +1,9 @@
 //! The columns of open loops: phases of load, latency, resources, the throughput search, and many groups.
 
 use consensus_bench_data::metric::{self, Key, Part, Variant};
-use consensus_bench_data::plan::{Work, groups_in};
-use consensus_bench_data::results::{Interval, Number, NumberKind};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::PhaseKind;
+use consensus_bench_data::results::groups_in;
+use consensus_bench_data::results::{Interval, Number, NumberKind, ScenarioResult};
+use consensus_bench_data::scenario::{PhaseKind, Work};
 use consensus_bench_run::measure::{outlasted_stress, overloaded_ns};
 
 use super::{Headline, Layout, describe_open_loop};
@@ -16,7 +15,7 @@ use crate::series::{GROUPS, series_table};
 use crate::throughput::throughput_table;
 use crate::{is_stress, quantity};
 
-pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
+pub(super) fn load(first: &ScenarioResult, shown: &[&ScenarioResult]) -> Layout {
     let is_stress = is_stress(first);
     let (about, short) = if is_stress {
         let columns = vec![
@@ -38,10 +37,11 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     } else {
         response_headline(shown)
     };
-    let has_failures =
-        |row: &&Row| row.phases.iter().flat_map(|phase| &phase.intervals).any(|one| one.failed > 0);
+    let has_failures = |row: &&ScenarioResult| {
+        row.phases.iter().flat_map(|phase| &phase.intervals).any(|one| one.failed > 0)
+    };
     let notes = Vec::from_iter((is_stress && shown.iter().any(has_failures)).then(|| {
-        let most = quantity::count(first.plan.max_in_flight as f64);
+        let most = quantity::count(first.scenario.max_in_flight as f64);
         format!(
             "Requests beyond {most} in flight are dropped unsent; the time to recover is then a lower bound"
         )
@@ -49,7 +49,7 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     Layout { notes, about, short, headline, details: vec![phases_table], ..measured_phase_layout(first) }
 }
 
-pub(super) fn latency(first: &Row, shown: &[&Row]) -> Layout {
+pub(super) fn latency(first: &ScenarioResult, shown: &[&ScenarioResult]) -> Layout {
     Layout {
         headline: response_headline(shown),
         conditions: describe_open_loop(first),
@@ -58,7 +58,7 @@ pub(super) fn latency(first: &Row, shown: &[&Row]) -> Layout {
     }
 }
 
-pub(super) fn resources(first: &Row) -> Layout {
+pub(super) fn resources(first: &ScenarioResult) -> Layout {
     Layout {
         headline: Headline::for_metric(metric::CPU_NS_PER_COMMIT),
         details: vec![|rows| resources_table(rows)],
@@ -66,7 +66,7 @@ pub(super) fn resources(first: &Row) -> Layout {
     }
 }
 
-pub(super) fn throughput(first: &Row) -> Layout {
+pub(super) fn throughput(first: &ScenarioResult) -> Layout {
     Layout {
         headline: Headline::for_metric(metric::SUSTAINABLE_PER_S),
         details: vec![throughput_table],
@@ -74,7 +74,7 @@ pub(super) fn throughput(first: &Row) -> Layout {
     }
 }
 
-pub(super) fn groups(first: &Row, rows: &[&Row]) -> Layout {
+pub(super) fn groups(first: &ScenarioResult, rows: &[&ScenarioResult]) -> Layout {
     let count = rows.iter().flat_map(|row| groups_in(row)).find(|&count| count > 1).unwrap_or(1);
     let percentiles = [metric::BUSY_RESPONSE_NS_P99, metric::BUSY_RESPONSE_NS_P50];
     let [p99, p50] = percentiles.map(|key| key.at(Part::Groups(count)));
@@ -91,23 +91,23 @@ pub(super) fn groups(first: &Row, rows: &[&Row]) -> Layout {
 }
 
 /// Returns the p99 as the headline, or the median if there were too few requests for a p99.
-fn response_headline(shown: &[&Row]) -> Headline {
+fn response_headline(shown: &[&ScenarioResult]) -> Headline {
     let is_too_short =
         !has_number(shown, metric::RESPONSE_NS_P99) && has_number(shown, metric::RESPONSE_NS_P50);
     Headline::for_metric(if is_too_short { metric::RESPONSE_NS_P50 } else { metric::RESPONSE_NS_P99 })
 }
 
-fn has_number(rows: &[&Row], key: &Key) -> bool {
+fn has_number(rows: &[&ScenarioResult], key: &Key) -> bool {
     rows.iter().filter_map(|row| row.number(key)).any(|number| number.kind != NumberKind::Absent)
 }
 
 /// Returns whether a row's load rises during its measured phase.
-pub fn is_rising(row: &Row) -> bool {
-    row.plan.work == Work::Load && row.plan.measured_ramp().is_some()
+pub fn is_rising(row: &ScenarioResult) -> bool {
+    row.scenario.work == Work::Load && row.scenario.measured_ramp().is_some()
 }
 
 /// Returns the layout with the full table of a measured phase.
-fn measured_phase_layout(first: &Row) -> Layout {
+fn measured_phase_layout(first: &ScenarioResult) -> Layout {
     let served = [
         metric::THROUGHPUT_PER_S,
         metric::RESPONSE_NS_P50,
@@ -134,7 +134,7 @@ fn without_interval(mut number: Number) -> Shown {
 }
 
 /// Returns the median p99 of the last intervals of the recovery phase. An overload may have raised the p99 permanently.
-fn last_p99(row: &Row) -> Option<String> {
+fn last_p99(row: &ScenarioResult) -> Option<String> {
     let recovery = row.phases.iter().find(|phase| phase.phase == PhaseKind::Recovery)?;
     let last = recovery.intervals.iter().rev().take(5).filter(|interval| interval.succeeded > 0);
     let mut times: Vec<_> = last.map(|interval| interval.p99_ns).collect();

@@ -1,7 +1,7 @@
 //! The columns of a workload.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_run::workloads::COUNTS;
 
 use super::{Headline, Layout, description_or};
@@ -17,12 +17,12 @@ const SHORT: [&Key; 7] = [
     metric::WAIT_NS_MEAN,
 ];
 
-pub(super) fn layout(first: &Row) -> Layout {
+pub(super) fn layout(first: &ScenarioResult) -> Layout {
     Layout {
         about: description_or(first, "the costs of a workload"),
         short: SHORT.map(Column::metric).into(),
         headline: Headline::for_metric(metric::TOTAL_MESSAGES),
-        conditions: format!("one run under seed {}", first.plan.seed),
+        conditions: format!("one run under seed {}", first.scenario.seed),
         full: [metric::TOTAL_CPU_NS].into_iter().chain(COUNTS).map(Column::metric).collect(),
         ..Layout::default()
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::Sweep;
 
 use super::{Headline, Layout, describe_closed_loop};
@@ -11,11 +11,12 @@ use crate::column::Column;
 use crate::quantity::counted;
 use crate::scalability::scalability_table;
 
-pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
+pub(super) fn layout(first: &ScenarioResult, sweep: &Sweep, shown: &[&ScenarioResult]) -> Layout {
     let cells = shown.iter().flat_map(|row| &row.scalability).flat_map(|found| &found.cells);
     let sizes: BTreeSet<_> = cells.map(|cell| cell.replicas).collect();
-    let replicas = sizes.first().copied().unwrap_or(first.plan.replicas);
-    let has_size = |row: &&Row| row.scalability.iter().all(|found| found.best_of(replicas).is_some());
+    let replicas = sizes.first().copied().unwrap_or(first.scenario.replicas);
+    let has_size =
+        |row: &&ScenarioResult| row.scalability.iter().all(|found| found.best_of(replicas).is_some());
     let size =
         if shown.iter().all(has_size) { counted(replicas, "replica") } else { "smallest cluster".into() };
     let clients = sweep.clients.iter().copied().max().unwrap_or(1);
@@ -40,10 +41,10 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
 }
 
 /// Returns the key of the highest throughput of a row's smallest cluster.
-fn smallest_cluster_key(row: &Row) -> Option<Key> {
+fn smallest_cluster_key(row: &ScenarioResult) -> Option<Key> {
     let sweep = row.scalability.as_ref()?;
     let replicas = sweep.cells.iter().map(|cell| cell.replicas).min()?;
-    // Older results have only the metrics of single loops.
+    // A stored row may have only the metrics of single loops.
     let of_loop =
         metric::THROUGHPUT_PER_S.at(Part::Loop { replicas, clients: sweep.best_of(replicas)?.clients });
     [metric::BEST_PER_S.at(Part::Size(replicas)), of_loop].into_iter().find(|key| row.metric(key).is_some())

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::{Cell, Row, Style, Table};
+use super::{Cell, ScenarioResult, Style, Table};
 
 impl Table {
     /// Renders the table as HTML, with all text escaped.
@@ -22,10 +22,12 @@ impl Table {
         }
     }
 
-    fn row_html(&self, row: &Row) -> Markup {
+    fn row_html(&self, row: &ScenarioResult) -> Markup {
         match row {
-            Row::Heading(text) => html! { tr { th.heading colspan=(self.heads.len().max(1)) { (text) } } },
-            Row::Cells { cells, protocol } => html! {
+            ScenarioResult::Heading(text) => {
+                html! { tr { th.heading colspan=(self.heads.len().max(1)) { (text) } } }
+            }
+            ScenarioResult::Cells { cells, protocol } => html! {
                 tr data-protocol=[protocol] {
                     @for (column, cell) in cells.iter().enumerate() {
                         @if column == 0 {

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use consensus_bench::explore::Promise;
 use consensus_bench::suite::Suite;
-use consensus_bench_explore::{Case, Violation};
+use consensus_bench_explore::{Case, Promise, Violation};
 use protocol_core::{
     ClusterSpec, Descriptor, DriverOptions, Effects, Family, Input, LaunchError, Protocol, Rejection,
     Replica, ReplicaId, Replicas, Time,

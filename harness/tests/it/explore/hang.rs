@@ -2,8 +2,7 @@
 
 use std::process::Command;
 
-use consensus_bench::explore::{Plan, Sweep, survey};
-use consensus_bench_explore::{Hang, with_watchdog};
+use consensus_bench_explore::{Hang, ScheduleParameters, ScheduleSeries, Search, with_watchdog};
 use protocol_core::{Descriptor, LaunchError, Protocol, Settings, Simulation, SimulationSpec};
 
 use crate::primary_backup::{Slip, WithSlip};
@@ -37,8 +36,14 @@ fn a_step_that_does_not_end_is_reported_with_its_seed_and_its_function() {
             println!("{}: {}", hang.case.seed_label(), hang.violation);
             42
         };
-        let sweep = Sweep { plan: Plan::default(), seeds: 5, shrink_budget: 0 };
-        let explore = || survey(&HangsWithSeed(3), &Settings::default(), &sweep, || {});
+        let search = Search {
+            name: "hangs",
+            protocol: &HangsWithSeed(3),
+            settings: &Settings::default(),
+            plan: ScheduleParameters::default(),
+            series: ScheduleSeries::Plain,
+        };
+        let explore = || search.run(5);
         return drop(with_watchdog(consensus_bench_profile::stack_of_thread, report, explore));
     }
     let mut alone = Command::new(std::env::current_exe().unwrap());

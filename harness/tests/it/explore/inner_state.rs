@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use consensus_bench::explore::{Plan, Promise};
 use consensus_bench::suite::Suite;
-use consensus_bench_explore::{Case, ScheduleSeries, Search, out_of_reach};
+use consensus_bench_explore::{Case, Promise, ScheduleParameters, ScheduleSeries, Search, out_of_reach};
 use protocol_core::{ClusterSpec, Descriptor, DriverOptions, LaunchError, Protocol, Replicas, Settings};
 
 use super::planted::{MiniRaft, Planted};
@@ -55,9 +54,14 @@ fn a_commit_without_a_quorum_is_found_although_no_client_sees_it() {
 fn correct_protocol_passes_and_unchecked_invariants_are_reported() {
     let protocol = &Showing(Planted::None);
     let settings = &Settings::default();
-    let search =
-        Search { name: "a", protocol, settings, plan: Plan::default(), series: ScheduleSeries::Varied(None) };
-    assert_eq!(search.run(30, &|| ()).unwrap().report.findings, []);
+    let search = Search {
+        name: "a",
+        protocol,
+        settings,
+        plan: ScheduleParameters::default(),
+        series: ScheduleSeries::Varied(None),
+    };
+    assert_eq!(search.run(30).unwrap().report.findings, []);
     let is_unchecked = |protocol: &dyn Protocol| out_of_reach(protocol).concat().contains("inner invariants");
     assert_eq!([is_unchecked(protocol), is_unchecked(&Quarry(Planted::None))], [false, true]);
 }

@@ -3,15 +3,15 @@
 use std::panic::catch_unwind;
 use std::sync::Arc;
 
-use consensus_bench::explore::{Plan, Schedule, Sweep, run, shrink, survey_varied, sweep};
 use consensus_bench::suite::Suite;
-use consensus_bench_explore::{ScheduleSeries, Search, ShrinkLimits};
+use consensus_bench_explore::{Schedule, ScheduleParameters, ScheduleSeries, Search, ShrinkLimits, minimize};
 use protocol_conformance::conformance::{disks, recovery};
 use protocol_core::{
     ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Protocol, Replicas, Settings,
 };
 
 use super::planted::{MiniRaft, Planted};
+use crate::schedules::{run, sweep};
 
 /// For each bug, a cluster size and a seed below 1,000 that finds it. Runs are deterministic, so these stay valid until
 /// schedules are drawn differently; `how_often_each_fault_shows` then finds new seeds. The seed is not always the
@@ -48,17 +48,17 @@ impl Protocol for Quarry {
     }
 }
 
-fn plan(seed: u64) -> Plan {
-    Plan { seed, ..Plan::default() }
+fn plan(seed: u64) -> ScheduleParameters {
+    ScheduleParameters { seed, ..ScheduleParameters::default() }
 }
 
 #[test]
 fn correct_protocol_has_no_violations() {
     for (replicas, seeds) in [(3, 60), (5, 20)] {
-        let options = Sweep { plan: Plan { replicas, ..plan(0) }, seeds, shrink_budget: 0 };
-        let report = sweep(&Quarry(Planted::None), &Settings::default(), &options, || {}).unwrap();
+        let report =
+            sweep(&Quarry(Planted::None), ScheduleParameters { replicas, ..plan(0) }, seeds, 0).unwrap();
         assert_eq!(report.findings, []);
-        assert_eq!(report.acknowledged, seeds * (options.plan.commands as u64 + 3));
+        assert_eq!(report.acknowledged, seeds * (report.plan.commands as u64 + 3));
     }
 }
 
@@ -68,17 +68,17 @@ fn each_planted_fault_is_found_and_its_schedule_shrinks() {
     for (fault, replicas, seed) in FOUND {
         let protocol = Quarry(fault);
         let settings = Settings::default();
-        let outcome = |schedule: &Schedule| run(&protocol, &settings, schedule).unwrap();
-        let schedule = Schedule::draw(&Plan { replicas, ..plan(seed) });
+        let outcome = |schedule: &Schedule| run(&protocol, &settings, schedule);
+        let schedule = Schedule::draw(&ScheduleParameters { replicas, ..plan(seed) });
         let found = outcome(&schedule);
         assert!(!found.violations.is_empty(), "{fault:?} is not found by seed {seed}");
         let promise = found.violations[0].promise;
-        let shrunk = shrink(&schedule, 4, |candidate| outcome(candidate).breaks(promise)).schedule;
+        let (shrunk, _) = minimize(schedule.clone(), 4, |candidate| outcome(candidate).breaks(promise));
         assert!(outcome(&shrunk).breaks(promise), "{fault:?}: {shrunk}");
         assert!(shrunk.size() <= schedule.size(), "{fault:?}");
         assert_eq!(outcome(&schedule), found, "{fault:?}: the same schedule, the same outcome");
         // The correct protocol survives the same schedule.
-        let correct = run(&Quarry(Planted::None), &settings, &schedule).unwrap();
+        let correct = run(&Quarry(Planted::None), &settings, &schedule);
         assert_eq!(correct.violations, [], "{fault:?}");
     }
 }
@@ -92,7 +92,7 @@ fn forgotten_vote_is_explained_as_two_leaders_in_one_term() {
     let protocol = &*registration.protocol;
     let search =
         Search { name, protocol, settings: &settings, plan: plan(746), series: ScheduleSeries::Plain };
-    let mut survey = search.run(1, &|| ()).unwrap();
+    let mut survey = search.run(1).unwrap();
     let case =
         search.shrink(&mut survey, 0, ShrinkLimits { runs: 60, events: u64::MAX }, |_| ()).unwrap().unwrap();
     let explained = case.run(registration).unwrap();
@@ -116,14 +116,22 @@ fn forgotten_vote_is_explained_as_two_leaders_in_one_term() {
 #[test]
 fn varied_schedules_find_timing_dependent_bugs() {
     let survey = |planted, replicas, seeds| {
-        let options = Sweep { plan: plan(0), seeds, shrink_budget: 30 };
-        survey_varied(&Quarry(planted), &Settings::default(), &options, replicas, || {}).unwrap()
+        let protocol = &Quarry(planted);
+        let series = ScheduleSeries::Varied(replicas);
+        Search { name: "mini-raft", protocol, settings: &Settings::default(), plan: plan(0), series }
+            .survey(seeds, 30)
+            .unwrap()
     };
     assert_eq!(survey(Planted::None, None, 20).report.findings, []);
     for (planted, replicas, seeds) in [(Planted::SkipSync, 5, 5), (Planted::CommitOldTerm, 3, 24)] {
         let found = survey(planted, Some(replicas), seeds);
-        let (smaller, violations) =
-            found.shrunk_varied.values().next().unwrap_or_else(|| panic!("{planted:?} passes"));
+        let (smaller, violations) = found
+            .report
+            .findings
+            .iter()
+            .find_map(|one| one.shrunk.as_ref())
+            .unwrap_or_else(|| panic!("{planted:?} passes"));
+        let smaller = smaller.to_string();
         assert!(smaller.starts_with(&format!("{replicas} replicas")) && !violations.is_empty(), "{smaller}");
     }
 }

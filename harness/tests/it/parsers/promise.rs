@@ -9,14 +9,15 @@
 use std::fmt::{Debug, Display};
 use std::path::Path;
 
-use consensus_bench::compare::{ExactValues, compare_exact};
-use consensus_bench::files;
-use consensus_bench::gate::policy::Policy;
-use consensus_bench::import::{self, Imported, Known};
-use consensus_bench::pair::Noise;
-use consensus_bench::safety::transactions::Promise;
-use consensus_bench::scenario::{self, Scenario};
-use consensus_bench::topology;
+use consensus_bench::scenario;
+use consensus_bench_compare::{ExactValues, compare_exact};
+use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::{files, topology};
+use consensus_bench_exchange::import;
+use consensus_bench_exchange::import::{Imported, SuppliedDetails};
+use consensus_bench_gate::gate::policy::Policy;
+use consensus_bench_gate::noise::Noise;
+use consensus_bench_run::safety::transactions::IsolationLevel;
 use serde::Serialize;
 
 /// The file name used in errors.
@@ -91,7 +92,7 @@ pub fn imported(bytes: &[u8]) -> bool {
         import::parse(
             Path::new(FILE),
             text,
-            &Known { name: None, ns_per_unit: 1.0, promise: Promise::StrictlySerializable },
+            &SuppliedDetails { name: None, ns_per_unit: 1.0, promise: IsolationLevel::StrictlySerializable },
         ),
         again,
     )

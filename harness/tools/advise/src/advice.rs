@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::results::{
-    Advice, Bottleneck, Confidence, Outcome, Recommendation, Resource, Severity, Status, Symptom, Withheld,
+    Advice, Bottleneck, Confidence, Outcome, Recommendation, Resource, ScenarioResult, Severity, Status,
+    Symptom, Withheld,
 };
-use consensus_bench_data::row::Row;
 use consensus_bench_run::findings::{
     Background, DISK_RULES, Finding, GENERATOR_LIMITED, LONG_LIFE, UNBATCHED, explains_disturbance, findings,
 };
@@ -21,7 +21,7 @@ const MIN_IMPACT: f64 = 0.05;
 /// Returns advice on all results of a run. `descriptor` looks up a protocol by name; without a descriptor, the
 /// protocol's tunables are unknown.
 pub fn advise(
-    rows: &[Row],
+    rows: &[ScenarioResult],
     descriptor: impl Fn(&str) -> Option<Descriptor>,
     background: &Background,
 ) -> Advice {
@@ -42,7 +42,7 @@ pub fn advise(
         match reason {
             Some(reason) if relevant.is_empty() => own.withheld.push(Withheld {
                 protocol: row.protocol.clone(),
-                scenario: row.plan.name.clone(),
+                scenario: row.scenario.name.clone(),
                 reason,
             }),
             _ => relevant.into_iter().for_each(|finding| add_finding(&mut own, row, finding)),
@@ -57,21 +57,21 @@ pub fn advise(
 }
 
 /// Makes the advice on a row's protocol and scenario say that it holds with these settings or features.
-pub fn name_variant(advice: &mut Advice, row: &Row, variant: &[String]) {
+pub fn name_variant(advice: &mut Advice, row: &ScenarioResult, variant: &[String]) {
     let recommended =
         advice.recommendations.iter_mut().map(|one| (&one.protocol, &one.scenario, &mut one.reason));
     let seen =
         advice.symptoms.iter_mut().map(|one| (&one.protocol, &one.scenario, &mut one.bottleneck.evidence));
     let withheld = advice.withheld.iter_mut().map(|one| (&one.protocol, &one.scenario, &mut one.reason));
     for (protocol, scenario, reason) in recommended.chain(seen).chain(withheld) {
-        if !variant.is_empty() && *protocol == row.protocol && *scenario == row.plan.name {
+        if !variant.is_empty() && *protocol == row.protocol && *scenario == row.scenario.name {
             reason.insert_str(0, &format!("with {}: ", variant.join(" and ")));
         }
     }
 }
 
 /// Returns the reason why no advice may be based on a result, or `None` if the result is usable.
-fn reason_to_withhold(row: &Row) -> Option<String> {
+fn reason_to_withhold(row: &ScenarioResult) -> Option<String> {
     match &row.outcome {
         Outcome::Unsafe => Some("its safety check failed".into()),
         Outcome::Interrupted => Some("it was interrupted".into()),
@@ -83,9 +83,9 @@ fn reason_to_withhold(row: &Row) -> Option<String> {
     }
 }
 
-fn add_finding(advice: &mut Advice, row: &Row, finding: Finding) {
+fn add_finding(advice: &mut Advice, row: &ScenarioResult, finding: Finding) {
     let protocol = row.protocol.clone();
-    let scenario = row.plan.name.clone();
+    let scenario = row.scenario.name.clone();
     match finding.change {
         None => advice.symptoms.push(Symptom { protocol, scenario, bottleneck: finding.bottleneck() }),
         Some(_) if finding.impact < MIN_IMPACT => {}

@@ -7,8 +7,7 @@ use crate::code_advice::{self, ReadProfile};
 use crate::measured::without_disturbed_verdict;
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Advice, Evidence, Recommendation};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{Advice, Evidence, Recommendation, RunResults, ScenarioResult};
 use consensus_bench_run::findings::{Background, TopFunctions, background_key};
 use consensus_bench_stats::median;
 use consensus_bench_store::Store;
@@ -50,13 +49,13 @@ pub fn read(folder: &Path) -> Result<Option<Advice>, FileError> {
 }
 
 /// Gathers the context of each row of a run from its profiles and the history. Disturbed profiles are ignored.
-pub fn background_of(folder: &Path, run: &Run, store: &Store) -> Background {
+pub fn background_of(folder: &Path, run: &RunResults, store: &Store) -> Background {
     let mut background = Background::default();
     let profiles = usable_profiles(run, folder, store);
     let allocations = allocations_of(run, folder, store);
     // The history only refines the advice that the counts give anyway, so an unreadable one is left out.
     let history = History::open_existing(&store.history_path()).ok().flatten();
-    for row in &run.rows {
+    for row in &run.results {
         let key = background_key(row);
         let profile = profiles.iter().find(|found| is_profile_of(&found.attribution.profiled, row));
         if let Some(found) = profile.filter(|found| found.attribution.disturbed.is_empty()) {
@@ -101,7 +100,7 @@ fn allocation_sites(found: &FoundAllocations) -> Vec<Evidence> {
 }
 
 /// Returns advice on code, based on the profiles that match a run.
-pub fn on_code(folder: &Path, run: &Run, store: &Store) -> Vec<Recommendation> {
+pub fn on_code(folder: &Path, run: &RunResults, store: &Store) -> Vec<Recommendation> {
     let mut by_protocol = BTreeMap::<String, Vec<ReadProfile>>::new();
     for found in usable_profiles(run, folder, store) {
         by_protocol
@@ -113,7 +112,7 @@ pub fn on_code(folder: &Path, run: &Run, store: &Store) -> Vec<Recommendation> {
 }
 
 /// Returns those profiles of a run that are of the running program, or of the run's commit without any changes.
-fn usable_profiles(run: &Run, folder: &Path, store: &Store) -> Vec<FoundProfile> {
+fn usable_profiles(run: &RunResults, folder: &Path, store: &Store) -> Vec<FoundProfile> {
     let is_clean = run.manifest.commit.as_ref().is_some_and(|commit| !commit.ends_with('+'));
     let mut all = profiles_of(run, folder, store);
     all.retain(|found| {
@@ -149,7 +148,7 @@ fn functions_of_kinds(profile: &Attribution, kinds: &[WorkCategory], source: &st
 
 /// Returns the median allocations per commit of the last undisturbed runs before `run` that have the row's work and
 /// settings, in virtual time for each combination.
-fn usual_allocations(history: &History, run: &Run, row: &Row) -> BTreeMap<String, f64> {
+fn usual_allocations(history: &History, run: &RunResults, row: &ScenarioResult) -> BTreeMap<String, f64> {
     let keys = row.metrics.iter().map(|metric| &metric.key);
     let metrics: Vec<&str> =
         keys.filter(|key| key.is(metric::ALLOCATIONS_PER_COMMIT)).map(Key::name).collect();

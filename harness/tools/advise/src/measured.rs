@@ -1,7 +1,7 @@
 //! The measurements behind a recommendation, and their wording in every output: the gain and the price of a setting,
 //! and a function's share of the CPU time. The *price* is any other metric that a change makes worse.
 //!
-//! [`Recommendation`] is a released type and cannot grow, so these numbers are stored in its evidence.
+//! `advice.json` stores these numbers as evidence of their [`Recommendation`].
 
 use consensus_bench_data::metric::{self, Key, Kind, Quantity};
 use consensus_bench_load::quantity;

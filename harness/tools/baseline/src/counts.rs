@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use consensus_bench_data::exact_values::exact_metrics;
-use consensus_bench_data::row::RowOfRun;
+use consensus_bench_data::results::RowOfRun;
 use consensus_bench_judge::Pairing;
 use consensus_bench_judge::benchmark::CountedRows;
 use consensus_bench_paired::{BASE, HEAD};

@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::escape::as_typed;
-use consensus_bench_data::plan::Plans;
-use consensus_bench_data::results::NO_OP;
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::usual_profile;
+use consensus_bench_data::results::{NO_OP, ScenarioResult};
+use consensus_bench_data::scenario::{Scenarios, usual_profile};
 use consensus_bench_judge::Findings;
 use consensus_bench_judge::benchmark::is_standard;
 use consensus_bench_process::output::with_own_command;
@@ -21,12 +19,13 @@ pub(crate) fn note(
     options: &RerunOptions<'_>,
 ) -> Option<String> {
     let is_running = head.reference.is_none();
-    let built_in = Plans::of_profile(usual_profile()).map(|plans| plans.all).unwrap_or_default();
-    let has_scenario = |row: &Row| {
-        head.recorded.rows().any(|one| one.row.plan.name == row.plan.name)
-            || found.iter().any(|one| one.row.benchmark() == row.plan.name)
+    let built_in = Scenarios::of_profile(usual_profile()).map(|plans| plans.all).unwrap_or_default();
+    let has_scenario = |row: &ScenarioResult| {
+        head.recorded.rows().any(|one| one.row.scenario.name == row.scenario.name)
+            || found.iter().any(|one| one.row.benchmark() == row.scenario.name)
             || is_running
-                && (is_standard(&row.plan) || built_in.iter().any(|plan| plan.name == row.plan.name))
+                && (is_standard(&row.scenario)
+                    || built_in.iter().any(|scenario| scenario.name == row.scenario.name))
     };
     let has_protocol = |name: &str| {
         head.recorded.rows().any(|one| plain_name(&one.row.protocol) == name)
@@ -36,7 +35,7 @@ pub(crate) fn note(
     let mut scenarios = BTreeSet::new();
     let mut protocols = BTreeSet::new();
     for row in base.recorded.rows().map(|one| one.row) {
-        scenarios.extend(Some(row.plan.name.as_str()).filter(|_| !has_scenario(row)));
+        scenarios.extend(Some(row.scenario.name.as_str()).filter(|_| !has_scenario(row)));
         protocols.extend(Some(plain_name(&row.protocol)).filter(|name| !has_protocol(name)));
     }
     let listed = |(kind, names): (&str, BTreeSet<&str>)| {

@@ -20,11 +20,10 @@ use consensus_bench_compare::{
     Comparison, JudgedComparison, common_rows, compare_rows_to_rerun, name_of, row_of,
 };
 use consensus_bench_data::results;
-use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_data::results::{RowOfRun, ScenarioResult};
 use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_data::task::TaskDifference;
 use consensus_bench_judge::benchmark::Benchmark;
-use consensus_bench_judge::policy::{listed_benchmarks, notes_on_rules};
 use consensus_bench_judge::report::{FindingVerdict, same_program_finding};
 use consensus_bench_judge::{CompareOptions, Observer, Pairing, Surveys, compare};
 use consensus_bench_profile::Profiles;
@@ -47,14 +46,14 @@ pub fn compare_recorded(
 ) -> Result<Outcome, ScenarioError> {
     let [base, head] = sides;
     let mut selected = head.recorded.clone();
-    selected.runs.iter_mut().for_each(|run| run.rows.retain(selection.has_row));
+    selected.runs.iter_mut().for_each(|run| run.results.retain(selection.has_row));
     let can_rerun = |of_base: RowOfRun, of_head: RowOfRun| {
         !options.budget.is_zero()
             && base.setup_of(options.store, of_base).is_ok()
             && head.setup_of(options.store, of_head).is_ok()
     };
     let mut comparison = compare_rows_to_rerun(base.recorded, &selected, can_rerun);
-    let mut subjects = Subjects::new(sides, options, listed_benchmarks(options.policy)?);
+    let mut subjects = Subjects::new(sides, options, options.policy.listed_benchmarks()?);
     if !options.budget.is_zero() {
         subjects.add_rows(&mut comparison, selection.wanted.is_empty() && options.planted.is_none());
         selection.wanted.iter().for_each(|wanted| subjects.add_wanted(wanted));
@@ -76,7 +75,7 @@ pub fn compare_recorded(
     }
     let stored: Vec<_> = of_both
         .iter()
-        .filter(|(name, base, _)| base.row.plan.work.is_virtual() && counted.contains(name))
+        .filter(|(name, base, _)| base.row.scenario.work.is_virtual() && counted.contains(name))
         .collect();
     let of_stored =
         stored.iter().map(|(_, base, head)| counts::pair_stored(sides, [*base, *head], options.store));
@@ -110,7 +109,7 @@ pub fn compare_recorded(
         subjects.pairings.iter().flat_map(|one| one.benchmarks.clone()).collect();
     for ((name, _, head), found) in stored.into_iter().zip(of_stored) {
         outcome.add_counts(name, found);
-        compared.push(Benchmark::of(head.row.plan.clone()));
+        compared.push(Benchmark::of(head.row.scenario.clone()));
     }
     outcome.notes.append(&mut subjects.notes);
     outcome.notes.extend(dropped::note(sides, &outcome.findings, options));
@@ -119,8 +118,7 @@ pub fn compare_recorded(
         .map(|one| one.row.protocol.as_str())
         .chain(options.protocols.iter().copied())
         .collect();
-    outcome.notes.extend(notes_on_rules(
-        options.policy,
+    outcome.notes.extend(options.policy.notes_on_rules(
         &compared,
         &protocols.into_iter().collect::<Vec<_>>(),
         &outcome.findings.counts.findings,
@@ -131,7 +129,7 @@ pub fn compare_recorded(
     let is_foreign = of_both.iter().any(|&(_, of_base, of_head)| {
         let is_from_elsewhere = of_base.run.manifest.machine.fingerprint != options.store.fingerprint;
         head.reference.is_none()
-            && !of_base.row.plan.work.is_virtual()
+            && !of_base.row.scenario.work.is_virtual()
             && is_from_elsewhere
             && !can_rerun(of_base, of_head)
     });
@@ -175,9 +173,9 @@ fn without_findings(sides: [RecordedSide<'_>; 2], comparison: Comparison) -> Out
 }
 
 /// Returns whether a stored row lacks most of its counts. It may lack some, because later versions count more.
-fn has_lost_counts(base: &Row, head: &Row) -> bool {
+fn has_lost_counts(base: &ScenarioResult, head: &ScenarioResult) -> bool {
     let are_comparable = base.outcome == results::Outcome::Completed
-        && base.plan.work.is_virtual()
-        && base.plan.work == head.plan.work;
+        && base.scenario.work.is_virtual()
+        && base.scenario.work == head.scenario.work;
     are_comparable && 4 * base.metrics.len() < head.metrics.len()
 }

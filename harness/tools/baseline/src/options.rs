@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_judge::benchmark::Benchmark;
 use consensus_bench_judge::policy::Policy;
 use consensus_bench_judge::{KnownChange, RuleOverrides};
@@ -39,7 +39,7 @@ pub struct RerunOptions<'a> {
 /// The rows and the further benchmarks that are judged.
 pub struct Selection<'a> {
     /// Returns whether a row of the head is judged.
-    pub has_row: &'a dyn Fn(&Row) -> bool,
+    pub has_row: &'a dyn Fn(&ScenarioResult) -> bool,
     /// The benchmarks that need only the programs of both sides.
     pub wanted: Vec<Wanted>,
 }

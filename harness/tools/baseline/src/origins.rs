@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_compare::{common_rows, describe_changes};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_store::NamedRuns;
 
 /// The number of characters with which a commit is shown.
 const SHORT_HASH_LEN: usize = 10;
 
 /// Returns each property of a run's origin that the run records, with its name.
-fn origin_of(run: &Run) -> [(&'static str, Option<String>); 6] {
+fn origin_of(run: &RunResults) -> [(&'static str, Option<String>); 6] {
     let machine = &run.manifest.machine;
     let build = run.build.as_ref();
     let short = |commit: &String| {
@@ -30,7 +30,7 @@ fn origin_of(run: &Run) -> [(&'static str, Option<String>); 6] {
 }
 
 /// Returns whether two runs differ at most in their commit, as far as their programs are concerned.
-pub(super) fn are_built_alike(base: &Run, head: &Run) -> bool {
+pub(super) fn are_built_alike(base: &RunResults, head: &RunResults) -> bool {
     base.build.is_some()
         && base.build == head.build
         && base.manifest.machine.rustc == head.manifest.machine.rustc
@@ -43,7 +43,7 @@ fn note_on_rows([base, head]: [&NamedRuns; 2]) -> Option<String> {
         common_rows(base, head).into_iter().map(|(_, a, b)| (a.row.clone(), b.row)).collect();
     // Workloads are compared without a row in the base, but its program has the same features for all rows.
     if let (true, Some(a), Some(b)) = (pairs.is_empty(), base.rows().next(), head.rows().next()) {
-        pairs.push((Row { settings: b.row.settings.clone(), ..a.row.clone() }, b.row));
+        pairs.push((ScenarioResult { settings: b.row.settings.clone(), ..a.row.clone() }, b.row));
     }
     let mut changes: Vec<String> =
         pairs.iter().flat_map(|(base, head)| describe_changes(base, head)).collect();
@@ -95,7 +95,7 @@ pub(super) fn notes(sides: [&NamedRuns; 2]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
 
-    use consensus_bench_data::row::{Build, Features};
+    use consensus_bench_data::results::{Build, Features};
 
     use super::*;
 
@@ -104,9 +104,12 @@ mod tests {
         let run = |commit: &str, flags: Option<&str>| {
             let mut run = consensus_bench_data::files::sample_run();
             run.manifest.commit = Some(commit.into());
-            Run { build: flags.map(|flags| Build { profile: "release".into(), flags: flags.into() }), ..run }
+            RunResults {
+                build: flags.map(|flags| Build { profile: "release".into(), flags: flags.into() }),
+                ..run
+            }
         };
-        let of = |base: Vec<Run>, head| {
+        let of = |base: Vec<RunResults>, head| {
             notes([
                 &NamedRuns { name: "old".into(), runs: base },
                 &NamedRuns { name: "new".into(), runs: vec![head] },
@@ -127,7 +130,7 @@ mod tests {
     fn settings_and_features_that_differ_are_named() {
         let side = |settings: &[(&str, f64)], own: &[&str]| {
             let mut run = consensus_bench_data::files::sample_run();
-            for row in &mut run.rows {
+            for row in &mut run.results {
                 row.settings = settings.iter().map(|&(name, value)| (name.into(), value)).collect();
                 let own = own.iter().map(|name| name.to_string()).collect();
                 row.features = Some(Features { own, ..Features::default() });

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_data::results::{RowOfRun, ScenarioResult};
+use consensus_bench_data::scenario::Work;
 use consensus_bench_judge::benchmark::is_standard;
 use consensus_bench_judge::harnesses_differ;
 use consensus_bench_paired::SideSetup;
@@ -42,7 +42,7 @@ impl<'a> RecordedSide<'a> {
             (
                 self.setup_of(store, *one).is_ok(),
                 !has_reads,
-                matches!(one.row.plan.work, Work::FixedWork(_)) && !is_standard(&one.row.plan),
+                matches!(one.row.scenario.work, Work::FixedWork(_)) && !is_standard(&one.row.scenario),
                 one.run.started_unix_s,
             )
         })
@@ -54,7 +54,7 @@ impl<'a> RecordedSide<'a> {
         let own = self
             .recorded
             .rows()
-            .find(|one| one.row.protocol == protocol && one.row.plan.name == benchmark)?;
+            .find(|one| one.row.protocol == protocol && one.row.scenario.name == benchmark)?;
         (program_of(own) != self.row_for(store, protocol).and_then(program_of)).then_some(own)
     }
 }
@@ -86,7 +86,11 @@ pub fn has_seeds(store: &Store, baseline: &NamedRuns, protocol: &str) -> bool {
 
 /// Returns the reason why the timings of a baseline's `wanted` rows cannot be judged, with the remedy, or `None` if
 /// they can.
-pub fn reason_unusable(store: &Store, baseline: &NamedRuns, wanted: impl Fn(&Row) -> bool) -> Option<String> {
-    let mut real = baseline.rows().filter(|one| !one.row.plan.work.is_virtual() && wanted(one.row));
+pub fn reason_unusable(
+    store: &Store,
+    baseline: &NamedRuns,
+    wanted: impl Fn(&ScenarioResult) -> bool,
+) -> Option<String> {
+    let mut real = baseline.rows().filter(|one| !one.row.scenario.work.is_virtual() && wanted(one.row));
     real.find_map(|RowOfRun { run, row }| Some(store.program_of(&baseline.name, run, row).err()?.to_string()))
 }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_compare::{Comparison, RanRow, common_rows, describe_changes, name_of};
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::row::{Features, Row, RowOfRun, Run};
+use consensus_bench_data::results::{Features, RowOfRun, RunResults, ScenarioResult};
+use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_data::summary::{OUTAGE, is_durable};
 use consensus_bench_judge::benchmark::{Benchmark, is_standard, without_read_mode};
 use consensus_bench_judge::{Host, KnownChange, Pairing, why_not_judged};
@@ -79,7 +79,7 @@ impl<'a> Subjects<'a> {
         let compared: BTreeSet<&String> = comparison.rows.iter().map(|row| &row.name).collect();
         let mut rows = common_rows(base.recorded, head.recorded);
         rows.retain(|(name, ..)| compared.contains(name));
-        for of_head in head.recorded.rows().filter(|one| is_standard(&one.row.plan)) {
+        for of_head in head.recorded.rows().filter(|one| is_standard(&one.row.scenario)) {
             let place = comparison.only_in_b.iter().position(|name| *name == name_of(of_head.row));
             let of_base =
                 base.row_for(self.options.store, &of_head.row.protocol).filter(|_| !is_piped(of_head.row));
@@ -92,20 +92,21 @@ impl<'a> Subjects<'a> {
         self.add_listed_scenarios(&mut comparison.only_in_b);
         let mut of_scenario = BTreeMap::<_, BTreeSet<_>>::new();
         for (_, _, RowOfRun { row, .. }) in &rows {
-            let media = of_scenario.entry((row.plan.name.as_str(), row.protocol.as_str())).or_default();
-            media.insert((row.network_name(), row.plan.storage.name()));
+            let media = of_scenario.entry((row.scenario.name.as_str(), row.protocol.as_str())).or_default();
+            media.insert((row.network_name(), row.scenario.storage.name()));
         }
         for (name, of_base, of_head) in &rows {
             let is_ambiguous =
-                of_scenario[&(of_head.row.plan.name.as_str(), of_head.row.protocol.as_str())].len() > 1;
+                of_scenario[&(of_head.row.scenario.name.as_str(), of_head.row.protocol.as_str())].len() > 1;
             self.add_row(name, [*of_base, *of_head], is_ambiguous);
         }
         // Fixed work is the headline of a protocol, and so stands for all its benchmarks.
         let mut protocols = BTreeSet::new();
         for (_, of_base, of_head) in rows.iter().filter(|_| adds_listed) {
-            let Row { plan, protocol, .. } = of_head.row;
-            let is_headline =
-                matches!(plan.work, Work::FixedWork(_)) && !is_standard(plan) && !is_durable(of_head.row);
+            let ScenarioResult { scenario, protocol, .. } = of_head.row;
+            let is_headline = matches!(scenario.work, Work::FixedWork(_))
+                && !is_standard(scenario)
+                && !is_durable(of_head.row);
             if is_headline
                 && of_head.row.variant.is_empty()
                 && !is_piped(of_head.row)
@@ -127,7 +128,7 @@ impl<'a> Subjects<'a> {
             head.recorded.rows().filter(|one| one.row.is_own_virtual_work() && one.row.variant.is_empty())
         {
             let benchmarks: Vec<Benchmark> =
-                self.listed.iter().filter(|one| one.name() == row.plan.name).cloned().collect();
+                self.listed.iter().filter(|one| one.name() == row.scenario.name).cloned().collect();
             let protocol = without_read_mode(&row.protocol);
             let name = name_of(row);
             if benchmarks.is_empty()
@@ -137,7 +138,7 @@ impl<'a> Subjects<'a> {
                 continue;
             }
             only_in_head.retain(|other| *other != name);
-            if added.insert((&row.plan.name, protocol)) {
+            if added.insert((&row.scenario.name, protocol)) {
                 let settings = row.settings.clone();
                 self.add_wanted(&Wanted {
                     protocol: protocol.into(),
@@ -150,33 +151,34 @@ impl<'a> Subjects<'a> {
 
     fn add_row(&mut self, name: &str, rows: [RowOfRun<'_>; 2], is_ambiguous: bool) {
         let row = rows[HEAD].row;
-        let plan = if is_standard(&row.plan) { &row.plan } else { &rows[BASE].row.plan };
-        let is_timed = !plan.work.is_virtual();
-        let benchmark = match why_not_judged(plan).or(is_piped(row).then_some(PIPED_REASON)) {
+        let scenario = if is_standard(&row.scenario) { &row.scenario } else { &rows[BASE].row.scenario };
+        let is_timed = !scenario.work.is_virtual();
+        let benchmark = match why_not_judged(scenario).or(is_piped(row).then_some(PIPED_REASON)) {
             Some(reason) => {
                 return self.not_run.extend(is_timed.then(|| not_run(name, reason.into(), false)));
             }
-            None if is_standard(plan) => Benchmark::of(plan.clone()),
-            None if is_timed => {
-                Benchmark::Timed { plan: plan.clone().into(), stored: Some(rows[BASE].row.clone().into()) }
-            }
+            None if is_standard(scenario) => Benchmark::of(scenario.clone()),
+            None if is_timed => Benchmark::Timed {
+                scenario: scenario.clone().into(),
+                stored: Some(rows[BASE].row.clone().into()),
+            },
             // A study can't inject its slow-down into a workload.
             None if row.is_own_virtual_work() && self.options.planted.is_none() => {
-                Benchmark::Workload(Workload::Scenario(row.plan.clone().into()))
+                Benchmark::Workload(Workload::Scenario(row.scenario.clone().into()))
             }
             None => return,
         };
         // The verdicts of another row in virtual time come from its stored counts.
-        let judges_row = is_timed || is_standard(plan);
+        let judges_row = is_timed || is_standard(scenario);
         match self.pair_rows(rows) {
             Ok(pairing) if pairing.is_same && !judges_row => {}
             Ok(mut pairing) => {
-                if rows[BASE].row.plan.name != row.plan.name {
+                if rows[BASE].row.scenario.name != row.scenario.name {
                     self.note_borrowed_settings(rows[BASE].row, &pairing);
                 }
                 pairing.name += &row.variant_after("/");
                 if is_ambiguous {
-                    pairing.name += &format!("/{}-{}", row.network_name(), plan.storage.name());
+                    pairing.name += &format!("/{}-{}", row.network_name(), scenario.storage.name());
                 }
                 self.push(
                     Pairing { benchmarks: vec![benchmark], ..pairing },
@@ -258,12 +260,14 @@ impl<'a> Subjects<'a> {
     }
 
     /// Adds a note if the base of a pairing has taken settings from a row that the head does not share.
-    fn note_borrowed_settings(&mut self, row: &Row, pairing: &Pairing) {
-        let changes =
-            describe_changes(row, &Row { settings: pairing.sides[HEAD].settings.clone(), ..row.clone() });
+    fn note_borrowed_settings(&mut self, row: &ScenarioResult, pairing: &Pairing) {
+        let changes = describe_changes(
+            row,
+            &ScenarioResult { settings: pairing.sides[HEAD].settings.clone(), ..row.clone() },
+        );
         let note = format!(
             "The base runs with the settings of its row {}/{}, which differ from the head's: {}.",
-            row.plan.name,
+            row.scenario.name,
             row.protocol,
             changes.join("; ")
         );
@@ -309,7 +313,7 @@ impl<'a> Subjects<'a> {
         let tunables = known.as_ref().map(|known| known.tunables).unwrap_or_default();
         let host = match known {
             Some(known) if are_servers(&known) => Host::Servers,
-            _ if of_base.row.plan.placement.place.is_some() => Host::Processes,
+            _ if of_base.row.scenario.placement.place.is_some() => Host::Processes,
             _ => Host::Library,
         };
         // A server is not part of the program, so it may differ even if the programs are the same.
@@ -338,7 +342,8 @@ impl<'a> Subjects<'a> {
     fn change(&mut self, of_base: RowOfRun<'_>) -> KnownChange {
         let head = self.sides[HEAD];
         // Uncommitted changes are not recorded.
-        let commit_of = |run: &Run| run.manifest.commit.clone().filter(|commit| !commit.ends_with('+'));
+        let commit_of =
+            |run: &RunResults| run.manifest.commit.clone().filter(|commit| !commit.ends_with('+'));
         let (Some(base), [run]) = (commit_of(of_base.run), &head.recorded.runs[..]) else {
             return KnownChange::default();
         };
@@ -346,7 +351,9 @@ impl<'a> Subjects<'a> {
             (None, _) => {
                 (None, self.own_features.get_or_init(|| features_of(&current_program().ok()?)).as_ref())
             }
-            (Some(_), commit @ Some(_)) => (commit, run.rows.first().and_then(|row| row.features.as_ref())),
+            (Some(_), commit @ Some(_)) => {
+                (commit, run.results.first().and_then(|row| row.features.as_ref()))
+            }
             (Some(_), None) => return KnownChange::default(),
         };
         let is_built_alike = are_built_alike(of_base.run, run)
@@ -374,12 +381,12 @@ struct LostProgram {
 }
 
 /// Returns the benchmark by which a stored row replaces `failover` or `many_replicas`, for a protocol without that workload.
-fn stand_in(row: &Row, pairing: &Pairing) -> Option<Benchmark> {
+fn stand_in(row: &ScenarioResult, pairing: &Pairing) -> Option<Benchmark> {
     let is_simulated = pairing.host == Host::Library;
-    let work = match row.plan.work.clone() {
+    let work = match row.scenario.work.clone() {
         work if row.protocol != pairing.name || work.is_virtual() => return None,
         work @ Work::Events { .. }
-            if (pairing.is_gossip || !is_simulated) && row.metric(&OUTAGE).is_some() =>
+            if (pairing.is_gossip || !is_simulated) && row.metric(&*OUTAGE).is_some() =>
         {
             work
         }
@@ -390,11 +397,11 @@ fn stand_in(row: &Row, pairing: &Pairing) -> Option<Benchmark> {
         _ => return None,
     };
     Some(Benchmark::Timed {
-        plan: Plan { work, ..row.plan.clone() }.into(),
+        scenario: Scenario { work, ..row.scenario.clone() }.into(),
         stored: Some(row.clone().into()),
     })
 }
 
-fn is_piped(row: &Row) -> bool {
+fn is_piped(row: &ScenarioResult) -> bool {
     row.metric(metric::THROUGH_PIPE).is_some()
 }

@@ -4,7 +4,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::row::Run;
+use consensus_bench_data::results::RunResults;
 use consensus_bench_store::changed_sources;
 
 /// A change of the sources between two runs.
@@ -18,7 +18,7 @@ pub(crate) struct SourceChange {
 impl SourceChange {
     /// Returns the change from the sources of a run to those of another, or without one to those of this program. Returns
     /// `None` if no change is known.
-    pub(crate) fn between(base: &Run, head: Option<&Run>) -> Option<SourceChange> {
+    pub(crate) fn between(base: &RunResults, head: Option<&RunResults>) -> Option<SourceChange> {
         let commit = base.manifest.commit.as_deref()?;
         let Some(head) = head else { return SourceChange::since(commit, base.started_unix_s as i64) };
         let other = head.manifest.commit.as_deref()?;

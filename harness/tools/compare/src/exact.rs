@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use consensus_bench_data::exact_values::{ExactValues, row_of};
-use consensus_bench_data::results::reason_not_to_compare;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ScenarioResult, reason_not_to_compare};
 use consensus_bench_judge::report::split_row;
 use consensus_bench_stats as stats;
 use schemars::JsonSchema;
@@ -93,11 +92,11 @@ pub fn compare_exact(old: &ExactValues, new: &ExactValues) -> ExactComparison {
 /// committed row's, if it did. Such rows are refused, as are rows without numbers. Real-time rows are ignored.
 pub fn compare_rows_exact<'a>(
     committed: &ExactValues,
-    rows: impl IntoIterator<Item = (&'a Row, Option<String>)>,
+    rows: impl IntoIterator<Item = (&'a ScenarioResult, Option<String>)>,
 ) -> ExactComparison {
     let mut comparable = Vec::new();
     let mut refused = Vec::new();
-    for (row, other_work) in rows.into_iter().filter(|(row, _)| row.plan.work.is_virtual()) {
+    for (row, other_work) in rows.into_iter().filter(|(row, _)| row.scenario.work.is_virtual()) {
         match reason_not_to_compare(row).or(other_work) {
             None => comparable.push(row),
             Some(reason) => refused.push(RefusedRow { name: row_of(row), reason }),
@@ -112,7 +111,7 @@ pub fn compare_rows_exact<'a>(
 
 /// Describes a setting of the row that the committed row did not have, or returns `None` if `committed` has all of
 /// them.
-pub fn other_settings(row: &Row, committed: &BTreeMap<String, f64>) -> Option<String> {
+pub fn other_settings(row: &ScenarioResult, committed: &BTreeMap<String, f64>) -> Option<String> {
     let (name, value) = row.settings.iter().find(|(name, value)| committed.get(*name) != Some(value))?;
     Some(format!("it ran with {name} = {value}, but the committed row used the defaults"))
 }
@@ -177,7 +176,7 @@ mod tests {
     #[test]
     fn files_omit_zeros_and_live_counts_keep_them() {
         let run = files::sample_run();
-        let mut result = run.rows[0].clone();
+        let mut result = run.results[0].clone();
         result.metrics.truncate(2);
         for (metric, value) in result.metrics.iter_mut().zip([0.0, 3.0]) {
             metric.class = Class::Exact;

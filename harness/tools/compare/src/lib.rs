@@ -7,8 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Better, Class, Metric, NumberKind};
-use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_data::results::{Better, Class, Metric, NumberKind, RowOfRun, ScenarioResult};
 use consensus_bench_judge::OTHER_HARNESS;
 use consensus_bench_stats::{self as stats, Estimate};
 use consensus_bench_store::NamedRuns;
@@ -16,15 +15,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 mod exact;
+mod judged;
 mod pairs;
 mod refusal;
-mod released;
 mod text;
 pub mod view;
 
 pub use exact::{ExactChange, ExactComparison, compare_exact, compare_rows_exact, other_settings};
+pub use judged::{JudgedComparison, RanMetric, RanRow, rows_not_compared};
 pub use refusal::same_scenario;
-pub use released::{JudgedComparison, RanMetric, RanRow, rows_not_compared};
 
 pub use consensus_bench_data::exact_values::{ExactValues, row_of};
 
@@ -141,8 +140,8 @@ pub enum Verdict {
 }
 
 /// Returns a row's name in a comparison: scenario, protocol, variant, network and storage.
-pub fn name_of(row: &Row) -> String {
-    format!("{} {}", row.plan.name, row.row_name())
+pub fn name_of(row: &ScenarioResult) -> String {
+    format!("{} {}", row.scenario.name, row.row_name())
 }
 
 /// Compares the rows that both sides have, in the order of the base.
@@ -302,7 +301,7 @@ fn compare_row(
 
 /// Indexes a row's metrics by name, because a row can have thousands. Of two metrics with the same name, the first is
 /// used.
-fn sound_metrics_by_key(row: &Row) -> BTreeMap<&Key, &Metric> {
+fn sound_metrics_by_key(row: &ScenarioResult) -> BTreeMap<&Key, &Metric> {
     let mut by_key = BTreeMap::new();
     for metric in row.sound_metrics() {
         by_key.entry(&metric.key).or_insert(metric);
@@ -323,11 +322,14 @@ fn difference_notes(a: RowOfRun, b: RowOfRun) -> Vec<String> {
     let has_other_harness = a.run.manifest.harness_version != b.run.manifest.harness_version;
     let differing = differing.chain(has_other_harness.then(|| OTHER_HARNESS.into()));
     let features = a.row.features.iter().zip(&b.row.features).flat_map(|(base, head)| base.changes_in(head));
-    differing.chain(features).chain(refusal::target_and_hook_notes(&a.row.plan, &b.row.plan)).collect()
+    differing
+        .chain(features)
+        .chain(refusal::target_and_hook_notes(&a.row.scenario, &b.row.scenario))
+        .collect()
 }
 
 /// Describes the settings and cargo features that differ between two rows, as in `heartbeat_ms default → 20`.
-pub fn describe_changes(base: &Row, head: &Row) -> Vec<String> {
+pub fn describe_changes(base: &ScenarioResult, head: &ScenarioResult) -> Vec<String> {
     let value = |value: Option<f64>| value.map_or("default".into(), |value| value.to_string());
     let settings = different_settings(base, head).into_iter();
     let settings = settings.map(|one| format!("{} {} → {}", one.name, value(one.a), value(one.b)));
@@ -335,7 +337,7 @@ pub fn describe_changes(base: &Row, head: &Row) -> Vec<String> {
     settings.chain(features).collect()
 }
 
-fn different_settings(a: &Row, b: &Row) -> Vec<SettingDifference> {
+fn different_settings(a: &ScenarioResult, b: &ScenarioResult) -> Vec<SettingDifference> {
     let names: BTreeSet<&String> = a.settings.keys().chain(b.settings.keys()).collect();
     let pairs = names.into_iter().map(|name| SettingDifference {
         name: name.clone(),
@@ -378,8 +380,9 @@ enum ServingSides {
 }
 
 impl ServingSides {
-    fn from_results(a: &Row, b: &Row) -> ServingSides {
-        let served = |row: &Row| row.metric(metric::THROUGHPUT_PER_S).map(|metric| metric.value > 0.0);
+    fn from_results(a: &ScenarioResult, b: &ScenarioResult) -> ServingSides {
+        let served =
+            |row: &ScenarioResult| row.metric(metric::THROUGHPUT_PER_S).map(|metric| metric.value > 0.0);
         match (served(a), served(b)) {
             (Some(true), Some(false)) => ServingSides::OnlyBase,
             (Some(false), Some(true)) => ServingSides::OnlyHead,

@@ -3,7 +3,7 @@
 //! Rows belong together if they have the same scenario, protocol, network and storage. If a side has several of them, as
 //! after `--set NAME=1,8,64`, their settings decide.
 
-use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_data::results::{RowOfRun, ScenarioResult};
 use consensus_bench_store::NamedRuns;
 
 use crate::{NamedGroup, group_by_name, name_of};
@@ -11,7 +11,13 @@ use crate::{NamedGroup, group_by_name, name_of};
 /// Returns the rows that belong together, under the name of the head's row if there is one.
 pub(crate) fn of<'a>(base: &'a NamedRuns, head: &'a NamedRuns) -> Vec<NamedGroup<RowOfRun<'a>>> {
     let kind = |RowOfRun { row, .. }: &RowOfRun| {
-        format!("{} {} {} {}", row.plan.name, row.protocol, row.network_name(), row.plan.storage.name())
+        format!(
+            "{} {} {} {}",
+            row.scenario.name,
+            row.protocol,
+            row.network_name(),
+            row.scenario.storage.name()
+        )
     };
     let mut pairs = Vec::new();
     for (_, in_base, in_head) in group_by_name(base.rows(), head.rows(), kind) {
@@ -29,34 +35,35 @@ pub(crate) fn of<'a>(base: &'a NamedRuns, head: &'a NamedRuns) -> Vec<NamedGroup
 }
 
 /// Returns the base's rows for a row of the head: those with its settings, or else those that are no part of a sweep.
-fn partners<'a>(in_base: &[RowOfRun<'a>], head: &Row) -> Vec<RowOfRun<'a>> {
-    let preferences: [&dyn Fn(&Row) -> bool; 3] =
+fn partners<'a>(in_base: &[RowOfRun<'a>], head: &ScenarioResult) -> Vec<RowOfRun<'a>> {
+    let preferences: [&dyn Fn(&ScenarioResult) -> bool; 3] =
         [&|row| row.variant == head.variant, &|row| row.settings == head.settings, &|row| {
             row.variant.is_empty()
         }];
-    let rows_that =
-        |fits: &dyn Fn(&Row) -> bool| in_base.iter().filter(|one| fits(one.row)).copied().collect();
+    let rows_that = |fits: &dyn Fn(&ScenarioResult) -> bool| {
+        in_base.iter().filter(|one| fits(one.row)).copied().collect()
+    };
     preferences.into_iter().map(rows_that).find(|rows: &Vec<_>| !rows.is_empty()).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use consensus_bench_data::files::sample_run;
-    use consensus_bench_data::row::Run;
+    use consensus_bench_data::results::RunResults;
 
     use super::*;
 
     /// Returns a side with a row for each batch size, as a sweep names them.
     fn side(sizes: &[f64]) -> NamedRuns {
         let run = sample_run();
-        let row = |&size: &f64| Row {
+        let row = |&size: &f64| ScenarioResult {
             settings: [("batch".into(), size)].into(),
             variant: Vec::from_iter((sizes.len() > 1).then(|| format!("batch={size}"))),
-            ..run.rows[0].clone()
+            ..run.results[0].clone()
         };
         NamedRuns {
             name: "side".into(),
-            runs: vec![Run { rows: sizes.iter().map(row).collect(), ..run.clone() }],
+            runs: vec![RunResults { results: sizes.iter().map(row).collect(), ..run.clone() }],
         }
     }
 

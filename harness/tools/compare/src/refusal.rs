@@ -1,9 +1,8 @@
 //! Finds the first reason why two rows with the same name can't be compared, and states it on one line.
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::reason_not_to_compare;
-use consensus_bench_data::row::RowOfRun;
+use consensus_bench_data::results::{RowOfRun, reason_not_to_compare};
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::sharing::{HIDDEN_HOOK, shared_json};
 use consensus_bench_data::task::{TaskDifference, difference, links_of};
 use serde::Serialize;
@@ -27,7 +26,7 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     check_equal("clients", &a.run.manifest.client_placement, &b.run.manifest.client_placement)?;
     match a.row.task().difference(&b.row.task()) {
         Some(other @ TaskDifference::Scenario(_)) => return Err(other.to_string()),
-        // Baselines of released versions stay comparable, and the comparison gets a note instead.
+        // Such a stored baseline stays comparable, and the comparison gets a note instead.
         Some(TaskDifference::Rules) => {}
         Some(other) => {
             return Err(format!("{other}; save the baseline again, or give the scenario another name"));
@@ -48,7 +47,7 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
 /// runs. Older results do not contain the files, so they pass.
 fn check_same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     // The same file may be in another folder on the other side.
-    for (of_a, of_b) in a.row.plan.work.topologies().into_iter().zip(b.row.plan.work.topologies()) {
+    for (of_a, of_b) in a.row.scenario.work.topologies().into_iter().zip(b.row.scenario.work.topologies()) {
         let kept = |one: RowOfRun, name: &str| one.run.manifest.topologies.get(name).map(links_of);
         if let Some((links_of_a, links_of_b)) = kept(a, of_a).zip(kept(b, of_b)) {
             let what = format!("the network has changed: topology {}", printable(of_a));
@@ -60,26 +59,27 @@ fn check_same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
 
 /// Describes the differences in latency targets and hooks. They do not change the load, but the reader needs to know
 /// them.
-pub(super) fn target_and_hook_notes(a: &Plan, b: &Plan) -> Vec<String> {
-    let target = |plan: &Plan| json!({ "target": plan.target });
+pub(super) fn target_and_hook_notes(a: &Scenario, b: &Scenario) -> Vec<String> {
+    let target = |scenario: &Scenario| json!({ "target": scenario.target });
     let differences = [check_equal("scenario", &target(a), &target(b)), check_same_hooks(a, b)];
     differences.into_iter().filter_map(Result::err).collect()
 }
 
-/// Checks that two plans have the same hooks. The error quotes no command, because pages and comments show it.
-fn check_same_hooks(a: &Plan, b: &Plan) -> Result<(), String> {
-    let [of_a, of_b] = [a, b].map(|plan| shared_json(&json!({ "hooks": plan.hooks })).unwrap_or_default());
+/// Checks that two scenarios have the same hooks. The error quotes no command, because pages and comments show it.
+fn check_same_hooks(a: &Scenario, b: &Scenario) -> Result<(), String> {
+    let [of_a, of_b] =
+        [a, b].map(|scenario| shared_json(&json!({ "hooks": scenario.hooks })).unwrap_or_default());
     check_equal("scenario", &of_a, &of_b)?;
-    let [of_a, of_b] = [a, b].map(|plan| plan.hooks.pre.iter().chain(&plan.hooks.post));
+    let [of_a, of_b] = [a, b].map(|scenario| scenario.hooks.pre.iter().chain(&scenario.hooks.post));
     if of_a.zip(of_b).any(|(a, b)| a != b && a != HIDDEN_HOOK && b != HIDDEN_HOOK) {
         return Err("scenario differs: a hook has another command".into());
     }
     Ok(())
 }
 
-/// Checks that two plans measure the same thing, as far as their stored scenarios show. The error describes the first
+/// Checks that two scenarios measure the same thing, as far as their stored scenarios show. The error describes the first
 /// difference.
-pub fn same_scenario(base: &Plan, head: &Plan) -> Result<(), String> {
+pub fn same_scenario(base: &Scenario, head: &Scenario) -> Result<(), String> {
     check_equal("scenario", &base.as_measured(), &head.as_measured())
 }
 

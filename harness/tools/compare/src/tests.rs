@@ -1,25 +1,23 @@
 use consensus_bench_data::metric::{self, Variant};
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::Run;
-use consensus_bench_data::scenario::{ExactPlan, StorageConfig};
+use consensus_bench_data::results::{Outcome, RunResults};
+use consensus_bench_data::scenario::{ExactPlan, Scenario, StorageConfig, Work};
 use consensus_bench_data::{files, topology};
 use consensus_bench_store::NamedRuns;
 
 use super::*;
 
-fn side(name: &str, runs: Vec<Run>) -> NamedRuns {
+fn side(name: &str, runs: Vec<RunResults>) -> NamedRuns {
     NamedRuns { name: name.into(), runs }
 }
 
 /// Compares the sample with a modified copy of itself.
-fn compare_with_edited(change: impl FnOnce(&mut Run)) -> Comparison {
+fn compare_with_edited(change: impl FnOnce(&mut RunResults)) -> Comparison {
     let mut changed = files::sample_run();
     change(&mut changed);
     compare_rows(&side("main", vec![files::sample_run()]), &side("this run", vec![changed]))
 }
 
-fn scale(row: &mut Row, name: &str, factor: f64) {
+fn scale(row: &mut ScenarioResult, name: &str, factor: f64) {
     let metric = row.metrics.iter_mut().find(|metric| metric.key.name() == name).unwrap();
     metric.value *= factor;
     metric.lower = metric.lower.map(|lower| lower * factor);
@@ -32,7 +30,7 @@ fn verdict_of(row: &ComparedRow, name: &str) -> Verdict {
 
 #[test]
 fn stored_timings_never_get_a_verdict() {
-    let comparison = compare_with_edited(|run| scale(&mut run.rows[0], "cpu_ns_per_commit", 9.0));
+    let comparison = compare_with_edited(|run| scale(&mut run.results[0], "cpu_ns_per_commit", 9.0));
     assert_eq!(comparison.rows.len(), 2);
     let mut metrics = comparison.rows.iter().flat_map(|row| &row.metrics);
     assert!(metrics.all(|metric| metric.verdict == Verdict::Unknown));
@@ -46,18 +44,18 @@ fn stored_timings_never_get_a_verdict() {
 
 #[test]
 fn run_that_serves_nothing_is_worse() {
-    let comparison = compare_with_edited(|run| scale(&mut run.rows[0], "throughput_per_s", 0.0));
+    let comparison = compare_with_edited(|run| scale(&mut run.results[0], "throughput_per_s", 0.0));
     assert_eq!(verdict_of(&comparison.rows[0], "throughput_per_s"), Verdict::Worse);
 }
 
 #[test]
 fn exact_metrics_are_compared_for_equality_on_any_machine() {
-    let exact = |run: &mut Run, factor: f64| {
-        run.rows.truncate(1);
-        for metric in &mut run.rows[0].metrics {
+    let exact = |run: &mut RunResults, factor: f64| {
+        run.results.truncate(1);
+        for metric in &mut run.results[0].metrics {
             metric.class = if metric.key.name() == "bytes_per_commit" { Class::Exact } else { metric.class };
         }
-        scale(&mut run.rows[0], "bytes_per_commit", factor);
+        scale(&mut run.results[0], "bytes_per_commit", factor);
     };
     let mut a = files::sample_run();
     let mut b = files::sample_run();
@@ -81,29 +79,32 @@ fn exact_metrics_are_compared_for_equality_on_any_machine() {
 
 #[test]
 fn what_cannot_be_compared_is_refused_with_the_first_reason() {
-    type Edit = fn(&mut Run);
+    type Edit = fn(&mut RunResults);
     let cases: [(Edit, &str); 13] = [
-        (|run| run.rows[0].outcome = Outcome::Interrupted, "head: it was interrupted"),
+        (|run| run.results[0].outcome = Outcome::Interrupted, "head: it was interrupted"),
         (
-            |run| run.rows[0].outcome = Outcome::Failed { reason: "no leader".into() },
+            |run| run.results[0].outcome = Outcome::Failed { reason: "no leader".into() },
             "head: it failed: no leader",
         ),
-        (|run| run.rows[0].outcome = Outcome::Unsafe, "head: it violated safety"),
-        (|run| run.rows[0].safety.checked = false, "head: its safety was not checked"),
-        (|run| run.rows[0].plan.payload_bytes = 256, "scenario differs: payload_bytes 128 ≠ 256"),
+        (|run| run.results[0].outcome = Outcome::Unsafe, "head: it violated safety"),
+        (|run| run.results[0].safety.checked = false, "head: its safety was not checked"),
+        (|run| run.results[0].scenario.payload_bytes = 256, "scenario differs: payload_bytes 128 ≠ 256"),
         (
-            |run| run.rows[0].plan.phases[1].rate_per_s = 20e3,
+            |run| run.results[0].scenario.phases[1].rate_per_s = 20e3,
             "scenario differs: phase[1].rate_per_s 10000.0 ≠ 20000.0",
         ),
-        (|run| run.rows[0].plan.phases.truncate(1), "scenario differs: phase 2 entries ≠ 1 entries"),
+        (|run| run.results[0].scenario.phases.truncate(1), "scenario differs: phase 2 entries ≠ 1 entries"),
         (
-            |run| run.rows[0].plan.network.base_port = Some(7000),
+            |run| run.results[0].scenario.network.base_port = Some(7000),
             "scenario differs: network.base_port none ≠ 7000",
         ),
-        (|run| run.rows[0].timing.election_min_ms = 300.0, "timing differs: election_min_ms 150.0 ≠ 300.0"),
-        (|run| run.rows[0].family = "paxos".into(), "family differs: raft ≠ paxos"),
         (
-            |run| run.rows[0].commit_means = "sent".into(),
+            |run| run.results[0].timing.election_min_ms = 300.0,
+            "timing differs: election_min_ms 150.0 ≠ 300.0",
+        ),
+        (|run| run.results[0].family = "paxos".into(), "family differs: raft ≠ paxos"),
+        (
+            |run| run.results[0].commit_means = "sent".into(),
             "definition of a commit differs: a majority has the command in its log ≠ sent",
         ),
         (|run| run.schema_version = 0, "results schema differs: 1 ≠ 0"),
@@ -122,11 +123,11 @@ fn what_cannot_be_compared_is_refused_with_the_first_reason() {
 #[test]
 fn deliberate_setting_changes_are_compared_and_listed() {
     let comparison = compare_with_edited(|run| {
-        let result = &mut run.rows[0];
+        let result = &mut run.results[0];
         result.timing.election_min_ms = 1_000.0;
         result.settings.insert("election_min_ms".into(), 1_000.0);
-        result.plan.target.success = 0.5;
-        result.plan.hooks.pre.push("true".into());
+        result.scenario.target.success = 0.5;
+        result.scenario.hooks.pre.push("true".into());
     });
     assert_eq!(comparison.refused, []);
     let row = &comparison.rows[0];
@@ -150,18 +151,18 @@ fn another_harness_is_named() {
 fn the_folder_of_a_topology_is_not_a_difference() {
     let over = |reference: &str| {
         let plan = ExactPlan { topologies: vec![reference.into()], ..ExactPlan::default() };
-        Plan { work: Work::Exact(plan), ..Plan::named("a") }
+        Scenario { work: Work::Exact(plan), ..Scenario::named("a") }
     };
     assert_eq!(same_scenario(&over("maps/ours.toml"), &over("ours.toml")), Ok(()));
     assert!(same_scenario(&over("maps/ours.toml"), &over("maps/theirs.toml")).is_err());
 }
 
 /// Returns a run over a custom topology, with the file's content stored in the manifest.
-fn run_with_topology(file: &str, one_way_ms: f64, about: &str) -> Run {
+fn run_with_topology(file: &str, one_way_ms: f64, about: &str) -> RunResults {
     let mut run = files::sample_run();
-    run.rows.truncate(1);
+    run.results.truncate(1);
     let plan = ExactPlan { topologies: vec![file.into()], ..ExactPlan::default() };
-    run.rows[0].plan.work = Work::Exact(plan);
+    run.results[0].scenario.work = Work::Exact(plan);
     let text =
         format!("name = \"ours\"\nabout = \"{about}\"\nregions = [\"a\"]\none_way_ms = [[{one_way_ms}]]");
     run.manifest.topologies.insert(file.into(), topology::parse(file, &text).unwrap());
@@ -170,7 +171,7 @@ fn run_with_topology(file: &str, one_way_ms: f64, about: &str) -> Run {
 
 #[test]
 fn a_topology_whose_file_was_edited_is_another_network() {
-    let reason = |a: Run, b: Run| {
+    let reason = |a: RunResults, b: RunResults| {
         let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![b]));
         comparison.refused.first().map(|refused| refused.reason.clone())
     };
@@ -188,9 +189,9 @@ fn a_topology_whose_file_was_edited_is_another_network() {
 #[test]
 fn rows_without_a_partner_and_rows_with_two_are_named() {
     let mut a = files::sample_run();
-    a.rows[1].plan.storage = StorageConfig::Wal;
+    a.results[1].scenario.storage = StorageConfig::Wal;
     let mut b = files::sample_run();
-    b.rows.push(b.rows[0].clone());
+    b.results.push(b.results[0].clone());
     let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![b]));
     assert_eq!(comparison.only_in_a, ["high_load openraft [channel, wal]"]);
     assert_eq!(comparison.only_in_b, ["high_load openraft [channel, memory]"]);
@@ -199,10 +200,10 @@ fn rows_without_a_partner_and_rows_with_two_are_named() {
 
 #[test]
 fn a_baseline_of_several_runs_is_compared_row_by_row() {
-    let split: Vec<Run> = files::sample_run()
-        .rows
+    let split: Vec<RunResults> = files::sample_run()
+        .results
         .into_iter()
-        .map(|result| Run { rows: vec![result], ..files::sample_run() })
+        .map(|result| RunResults { results: vec![result], ..files::sample_run() })
         .collect();
     let comparison = compare_rows(&side("main", split), &side("latest", vec![files::sample_run()]));
     assert_eq!(comparison.rows.len(), 2);
@@ -211,10 +212,10 @@ fn a_baseline_of_several_runs_is_compared_row_by_row() {
 #[test]
 fn a_comparison_is_shown_with_all_that_a_reader_must_know() {
     let comparison = compare_with_edited(|run| {
-        let mut refused = run.rows[1].clone();
+        let mut refused = run.results[1].clone();
         run.manifest.commit = Some("fd39e89".into());
-        run.rows[1].plan.storage = StorageConfig::Wal;
-        let result = &mut run.rows[0];
+        run.results[1].scenario.storage = StorageConfig::Wal;
+        let result = &mut run.results[0];
         result.implementation = "raft 0.8.0".into();
         result.disturbed = vec!["run delay 3.1 % of wall time".into()];
         result.settings = [("max_batch".to_string(), 128.0), ("window".to_string(), 4.0)].into();
@@ -224,8 +225,8 @@ fn a_comparison_is_shown_with_all_that_a_reader_must_know() {
         result.metrics.retain(|metric| metric.key.name() != "service_ns_p50");
         let bytes = result.metrics.iter_mut().find(|metric| metric.key.name() == "bytes_per_commit").unwrap();
         bytes.unit = "KiB".into();
-        refused.plan.payload_bytes = 256;
-        run.rows.push(refused);
+        refused.scenario.payload_bytes = 256;
+        run.results.push(refused);
     });
     let shown = comparison.to_string();
     assert!(shown.lines().all(|line| line.chars().count() <= 120), "{shown}");
@@ -239,13 +240,13 @@ fn a_comparison_is_shown_with_all_that_a_reader_must_know() {
 fn a_response_time_is_compared_as_the_runs_show_it() {
     let with = |left_out: f64| {
         let mut run = files::sample_run();
-        run.rows.truncate(1);
-        let all = run.rows[0].metric(metric::RESPONSE_NS_P99).unwrap().clone();
+        run.results.truncate(1);
+        let all = run.results[0].metric(metric::RESPONSE_NS_P99).unwrap().clone();
         let key = all.key.with(Variant::OutsideStalls);
         let n = all.n - 1;
         let outside = Metric { key, value: 7.0, n, ..all.clone() };
         let share = Metric { key: metric::STALLED_SHARE.clone(), value: left_out, ..all };
-        run.rows[0].metrics.extend([outside, share]);
+        run.results[0].metrics.extend([outside, share]);
         run
     };
     let shown = |a, b| compare_rows(&side("a", vec![with(a)]), &side("b", vec![with(b)])).to_string();
@@ -309,28 +310,36 @@ fn an_empty_comparison_says_so_without_a_verdict_to_explain() {
 fn uncompared_row_fails_with_fail_on_regression() {
     let counted = || {
         let mut run = files::sample_run();
-        run.rows
+        run.results
             .iter_mut()
             .flat_map(|result| &mut result.metrics)
             .for_each(|metric| metric.class = Class::Exact);
         run
     };
-    let codes = |a: Run, b: Run| {
+    let codes = |a: RunResults, b: RunResults| {
         let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![b]));
         let judged = JudgedComparison { comparison, side_by_side: Vec::new() };
         [false, true].map(|fails| judged.exit_code(fails))
     };
-    let with = |change: fn(&mut Run)| {
+    let with = |change: fn(&mut RunResults)| {
         let mut run = counted();
         change(&mut run);
         run
     };
-    let fewer = || with(|run| run.rows.truncate(1));
-    let timed = || with(|one| one.rows[1] = files::sample_run().rows.remove(1));
+    let fewer = || with(|run| run.results.truncate(1));
+    let timed = || with(|one| one.results[1] = files::sample_run().results.remove(1));
     assert_eq!(codes(counted(), counted()), [0, 0]);
     assert_eq!(codes(counted(), fewer()), [0, 0], "a part of a baseline may be asked for");
     assert_eq!(codes(fewer(), counted()), [0, 5], "the baseline lacks a row");
     assert_eq!(codes(timed(), timed()), [0, 5], "a row of the clock was not run again");
-    assert_eq!(codes(counted(), with(|run| run.rows[1].plan.payload_bytes += 1)), [0, 5], "a row is refused");
-    assert_eq!(codes(counted(), with(|run| drop(run.rows[1].metrics.remove(1)))), [0, 5], "a count is gone");
+    assert_eq!(
+        codes(counted(), with(|run| run.results[1].scenario.payload_bytes += 1)),
+        [0, 5],
+        "a row is refused"
+    );
+    assert_eq!(
+        codes(counted(), with(|run| drop(run.results[1].metrics.remove(1)))),
+        [0, 5],
+        "a count is gone"
+    );
 }

@@ -7,7 +7,7 @@ use consensus_bench_data::metric;
 use consensus_bench_data::results::{Better, Class};
 use consensus_bench_data::stored::shown_as;
 
-use super::released::{RanMetric, RanRow, only_side_in};
+use super::judged::{RanMetric, RanRow, only_side_in};
 use super::{
     ComparedMetric, ComparedRow, Comparison, JudgedComparison, Measurement, RelativeChange,
     SettingDifference, Verdict,

@@ -19,10 +19,10 @@ pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use consensus_bench_data::files::digest;
 pub use verdicts::Tally;
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{Class, Manifest, Metric, NumberKind, Outcome, Qualified, Safety};
-use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::scenario::Hooks;
+use consensus_bench_data::results::{
+    Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
+};
+use consensus_bench_data::scenario::{Hooks, Scenario};
 use consensus_bench_data::sharing::shared;
 use consensus_bench_data::stored::StoredWork;
 
@@ -64,8 +64,7 @@ pub struct ReceiptRow {
     /// The library or server, with its version.
     pub implementation: String,
     /// The scenario as it ran, with its seed but without hooks.
-    #[serde(rename = "scenario")]
-    pub plan: Plan,
+    pub scenario: Scenario,
     /// The work that was done, if the scenario alone does not describe it.
     #[serde(rename = "plan", default, skip_serializing_if = "Option::is_none")]
     pub work: Option<StoredWork>,
@@ -100,10 +99,10 @@ pub struct ValueWithInterval(pub f64, pub f64, pub f64);
 impl Receipt {
     /// Builds a receipt from a run's results. The caller adds the lock file, the program and the histograms, which are
     /// not part of the results.
-    pub fn of(run: &Run) -> Receipt {
+    pub fn of(run: &RunResults) -> Receipt {
         let mut manifest = run.manifest.clone();
         manifest.command.truncate(1);
-        let rows = run.rows.iter().map(|row| ReceiptRow::from_row(row, &run.rows)).collect();
+        let rows = run.results.iter().map(|row| ReceiptRow::from_row(row, &run.results)).collect();
         let receipt = Receipt { run_id: run.run_id.clone(), manifest, lock_file: None, program: None, rows };
         // Only a number that JSON can't hold fails here, and no stored run has one.
         shared(&receipt).unwrap_or(receipt)
@@ -111,7 +110,7 @@ impl Receipt {
 }
 
 impl ReceiptRow {
-    fn from_row(row: &Row, all: &[Row]) -> ReceiptRow {
+    fn from_row(row: &ScenarioResult, all: &[ScenarioResult]) -> ReceiptRow {
         let checked = row.sound_metrics().filter(|_| row.safety.checked);
         let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
             checked.partition(|metric| metric.class == Class::Exact);
@@ -120,15 +119,16 @@ impl ReceiptRow {
         let qualified = |metric: &&Metric| Some((metric.key.to_string(), Qualified::of(number_of(metric))?));
         // Ratios are relative to the first protocol that has the same guarantee and did equal work.
         let task = row.task();
-        let alike =
-            all.iter().filter(|other| other.plan.name == row.plan.name && other.promise == row.promise);
+        let alike = all
+            .iter()
+            .filter(|other| other.scenario.name == row.scenario.name && other.promise == row.promise);
         let peers = alike.filter(|other| other.task() == task);
         let base = peers
             .take(1)
             .filter(|base| base.protocol != row.protocol && is_interleaved(base) && is_interleaved(row));
-        let ratios_to = |base: &Row| {
+        let ratios_to = |base: &ScenarioResult| {
             let ratio = |key: &&Key| {
-                let headline = |row: &Row| {
+                let headline = |row: &ScenarioResult| {
                     stored_metric(row, &row.number(key).filter(|number| number.kind.is_value())?.metric.key)
                 };
                 Some((key.to_string(), ValueWithInterval::ratio(headline(row)?, headline(base)?)?))
@@ -138,8 +138,8 @@ impl ReceiptRow {
         ReceiptRow {
             protocol: row.protocol.clone(),
             implementation: row.implementation.clone(),
-            plan: Plan { hooks: Hooks::default(), ..row.plan.as_stored() },
-            work: StoredWork::beyond_scenario(&row.plan),
+            scenario: Scenario { hooks: Hooks::default(), ..row.scenario.as_stored() },
+            work: StoredWork::beyond_scenario(&row.scenario),
             settings: row.settings.clone(),
             outcome: row.outcome.clone(),
             disturbed: row.disturbed.clone(),
@@ -155,12 +155,12 @@ impl ReceiptRow {
 
     /// Returns `scenario/protocol`.
     pub fn id(&self) -> String {
-        format!("{}/{}", self.plan.name, self.protocol)
+        format!("{}/{}", self.scenario.name, self.protocol)
     }
 }
 
 /// Returns a row's metric in the form that a receipt stores. All metric values in a receipt go through this function.
-fn stored_metric(row: &Row, key: &Key) -> Option<ValueWithInterval> {
+fn stored_metric(row: &ScenarioResult, key: &Key) -> Option<ValueWithInterval> {
     let metric = row.metric(key)?;
     if metric.class == Class::Exact {
         let count = round_to_digits(metric.value, EXACT_DIGITS);
@@ -173,8 +173,8 @@ fn stored_metric(row: &Row, key: &Key) -> Option<ValueWithInterval> {
 
 /// Returns whether the row was checked and interleaved with others at a fixed rate. A rising rate is excluded, because
 /// it ends at the machine's limit.
-fn is_interleaved(row: &Row) -> bool {
-    let scenario = &row.plan;
+fn is_interleaved(row: &ScenarioResult) -> bool {
+    let scenario = &row.scenario;
     row.safety.checked
         && scenario.can_take_turns()
         && scenario.phases.iter().all(|phase| phase.ramp.is_none())

@@ -16,7 +16,7 @@ use super::outcome::{ExploreError, Violation};
 use super::page::render_page;
 use super::run::{ScheduleResult, run_watched};
 use super::running::NamedSchedule;
-use super::schedule::FaultSchedule;
+use super::schedule::Schedule;
 use super::situation::{self, MAX_SITUATIONS, Situation};
 use super::story::Story;
 use super::watch::{MAX_ENTRIES, Watch};
@@ -33,7 +33,7 @@ pub struct Case {
     pub protocol: String,
     /// The given settings and the randomly drawn ones.
     pub(super) settings: BTreeMap<String, f64>,
-    pub(super) schedule: FaultSchedule,
+    pub(super) schedule: Schedule,
     /// The state of the cluster before each moment with faults, in the run that violated a guarantee.
     pub(super) situations: Vec<Situation>,
 }
@@ -60,7 +60,7 @@ pub struct ExplanationFiles {
 }
 
 impl Case {
-    pub(super) fn new(name: &str, protocol: &Descriptor, given: &Settings, mut drawn: FaultSchedule) -> Case {
+    pub(super) fn new(name: &str, protocol: &Descriptor, given: &Settings, mut drawn: Schedule) -> Case {
         let settings = drawn.settings(protocol, given).values().clone();
         drawn.variation.iter_mut().for_each(|variation| variation.settings.clear());
         Case { protocol: name.into(), settings, schedule: drawn, situations: Vec::new() }

@@ -258,7 +258,12 @@ impl Explore {
             }
             repeated => repeated?,
         };
-        let Survey { report, undecided, shrunk_varied, .. } = survey;
+        let Survey { report, undecided } = survey;
+        let shrunk_varied = report.findings.iter().filter_map(|found| {
+            let (schedule, violations) = found.shrunk.as_ref().filter(|_| series != ScheduleSeries::Plain)?;
+            Some((found.seed, (schedule.to_string(), violations.clone())))
+        });
+        let shrunk_varied = shrunk_varied.collect();
         let repeatable = report.findings.iter().filter(|found| {
             not_deterministic.is_none()
                 && !found

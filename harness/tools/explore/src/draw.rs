@@ -3,7 +3,7 @@
 use std::array;
 use std::time::Duration;
 
-use consensus_bench_data::plan::all_links;
+use consensus_bench_data::scenario::all_links;
 use consensus_bench_run::run::bears_faults;
 use protocol_core::{Behaviour, Descriptor, Fault, Protocol, ReplicaId, Settings};
 use rand::seq::SliceRandom;
@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::operator::OperatorTask;
-use super::schedule::{Conditions, FaultSchedule, ScheduleParameters};
+use super::schedule::{Conditions, Schedule, ScheduleParameters};
 
 /// The largest clock skew. Real clocks are off by about 100 ppm, but a larger skew finds bugs sooner.
 const MAX_SKEW_PPM: i64 = 50_000;
@@ -20,9 +20,9 @@ const MAX_SKEW_PPM: i64 = 50_000;
 const MAJORITY_CRASH_PROBABILITY: f64 = 0.15;
 const MAX_MAJORITY_DOWNTIME_US: f64 = 200_000.0;
 
-impl FaultSchedule {
+impl Schedule {
     /// Draws faults of replicas, links and disks.
-    pub(super) fn draw(plan: &ScheduleParameters) -> FaultSchedule {
+    pub fn draw(plan: &ScheduleParameters) -> Schedule {
         let mut draw = ScheduleBuilder {
             random: ChaCha8Rng::seed_from_u64(plan.seed),
             replicas: plan.replicas as u32,
@@ -47,7 +47,7 @@ impl FaultSchedule {
         events.sort_by_key(|timed| timed.at_us);
         let seed = plan.seed;
         let replicas = plan.replicas;
-        FaultSchedule {
+        Schedule {
             seed,
             replicas,
             conditions,
@@ -68,8 +68,8 @@ impl FaultSchedule {
         settings: &Settings,
         plan: &ScheduleParameters,
         seed: u64,
-    ) -> FaultSchedule {
-        let mut schedule = FaultSchedule::draw(&ScheduleParameters { seed, ..*plan });
+    ) -> Schedule {
+        let mut schedule = Schedule::draw(&ScheduleParameters { seed, ..*plan });
         if !bears_faults(protocol, plan.replicas, settings) {
             schedule.events.retain(|timed| {
                 use Fault::{Crash, Cut, Restart};
@@ -84,13 +84,13 @@ impl FaultSchedule {
 
     /// Draws a schedule that the protocol tolerates, and adds the operator tasks that it supports, such as membership
     /// changes and snapshots.
-    pub(super) fn for_protocol(
+    pub fn for_protocol(
         protocol: &dyn Protocol,
         settings: &Settings,
         plan: &ScheduleParameters,
         seed: u64,
-    ) -> FaultSchedule {
-        let mut schedule = FaultSchedule::draw_tolerated(&protocol.descriptor(), settings, plan, seed);
+    ) -> Schedule {
+        let mut schedule = Schedule::draw_tolerated(&protocol.descriptor(), settings, plan, seed);
         let is_supported = |timed: &TimedEvent| matches!(timed.event, ScheduleEvent::Task(task, _) if task.is_supported(protocol));
         schedule
             .events
@@ -325,14 +325,14 @@ mod tests {
 
     #[test]
     fn the_seed_determines_the_schedule() {
-        assert_eq!(FaultSchedule::draw(&plan(3)), FaultSchedule::draw(&plan(3)));
-        assert_ne!(FaultSchedule::draw(&plan(3)), FaultSchedule::draw(&plan(4)));
+        assert_eq!(Schedule::draw(&plan(3)), Schedule::draw(&plan(3)));
+        assert_ne!(Schedule::draw(&plan(3)), Schedule::draw(&plan(4)));
     }
 
     #[test]
     fn a_schedule_is_in_order_and_within_its_bounds() {
         for seed in 0..300 {
-            let schedule = FaultSchedule::draw(&plan(seed));
+            let schedule = Schedule::draw(&plan(seed));
             assert!(schedule.events.is_sorted_by_key(|timed| timed.at_us), "seed {seed}");
             assert!(schedule.commands_us.is_sorted(), "seed {seed}");
             for timed in &schedule.events {
@@ -346,14 +346,13 @@ mod tests {
             }
             assert!(schedule.clock_skew_ppm.iter().all(|skew| skew.abs() <= MAX_SKEW_PPM), "seed {seed}");
         }
-        let fifo =
-            |seed| FaultSchedule::draw(&ScheduleParameters { fifo: true, ..plan(seed) }).conditions.fifo;
+        let fifo = |seed| Schedule::draw(&ScheduleParameters { fifo: true, ..plan(seed) }).conditions.fifo;
         assert!((0..100).all(fifo));
     }
 
     #[test]
     fn every_kind_of_fault_is_drawn() {
-        let text: String = (0..50).map(|seed| FaultSchedule::draw(&plan(seed)).to_string()).collect();
+        let text: String = (0..50).map(|seed| Schedule::draw(&plan(seed)).to_string()).collect();
         for kind in
             ["crash", "restart", "pause", "resume", "cut", "degrade", "heal", "in any order", "in order"]
         {
@@ -363,10 +362,10 @@ mod tests {
 
     #[test]
     fn byzantine_replicas_use_listed_behaviours_and_change_nothing_else() {
-        let honest = FaultSchedule::draw(&plan(5));
+        let honest = Schedule::draw(&plan(5));
         let with_byzantine =
             ScheduleParameters { liars: 2, behaviours: &[Behaviour::Silent, Behaviour::Replay], ..plan(5) };
-        let mut schedule = FaultSchedule::draw(&with_byzantine);
+        let mut schedule = Schedule::draw(&with_byzantine);
         let corrupted: Vec<(u32, Behaviour)> = schedule
             .events
             .iter()

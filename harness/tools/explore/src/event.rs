@@ -9,7 +9,7 @@ use super::operator::OperatorTask;
 
 /// A fault or an operator task.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum ScheduleEvent {
+pub enum ScheduleEvent {
     /// A fault of a replica or a link. [`Fault::Heal`] heals all disks too.
     Fault(Fault),
     /// A replica's disk changes its condition.
@@ -20,12 +20,16 @@ pub(super) enum ScheduleEvent {
 
 /// The condition of a disk in a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum DiskCondition {
+pub enum DiskCondition {
+    /// No flush ends.
     Stalled,
     /// Each flush takes this much longer.
     Slow(Duration),
+    /// Every flush fails.
     Failing,
+    /// The next flush fails.
     FailingOnce,
+    /// Flushes work as usual.
     Healthy,
 }
 
@@ -50,9 +54,11 @@ impl ScheduleEvent {
 
 /// An event and its time, in microseconds since the start.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct TimedEvent {
-    pub(super) at_us: u64,
-    pub(super) event: ScheduleEvent,
+pub struct TimedEvent {
+    /// The time.
+    pub at_us: u64,
+    /// The event.
+    pub event: ScheduleEvent,
 }
 
 impl fmt::Display for TimedEvent {

@@ -14,14 +14,13 @@ use super::case::Case;
 use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::operator::OperatorTask;
 use super::schedule::{
-    ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, FaultSchedule, RESTART_SENTENCE,
-    Variation,
+    ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, RESTART_SENTENCE, Schedule, Variation,
 };
 use super::situation::{LEADER_SENTENCE, MAX_SITUATIONS, NO_LEADER_SENTENCE, Situation};
 use super::strike::{Strike, StrikeFault, Trigger};
 
 /// The latest format. Format 2 adds situations, and format 3 the restart of all replicas. A file is written in the first
-/// format that can express it, so that earlier programs read as many files as possible.
+/// format that can express it.
 const LATEST_FORMAT: u64 = 3;
 const VARIED_SENTENCE: &str = "clients are beside the replicas";
 const MAX_REPLICAS: f64 = 1_000.0;
@@ -34,7 +33,7 @@ const DOCS_HINT: &str = "docs/reference/schedules.md lists the sentences";
 
 impl Case {
     pub(super) fn to_text(&self) -> String {
-        let FaultSchedule { seed, replicas, fsync_us, horizon_us, .. } = self.schedule;
+        let Schedule { seed, replicas, fsync_us, horizon_us, .. } = self.schedule;
         let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.schedule.conditions;
         let ms = |us: u64| format!("{:.3} ms", us as f64 / 1e3);
         let format = if self.schedule.restarts_all() {
@@ -117,7 +116,7 @@ impl Parser {
     const REQUIRED_SENTENCES: [&str; 4] = ["format #", "protocol", "replicas #", "# ms all faults end"];
 
     fn new() -> Parser {
-        let schedule = FaultSchedule {
+        let schedule = Schedule {
             seed: 0,
             replicas: 0,
             conditions: Conditions { delay_us: 1_000, jitter_us: 0, loss: 0.0, duplication: 0.0, fifo: true },
@@ -385,7 +384,7 @@ mod tests {
             behaviours: &Behaviour::LIES,
             ..ScheduleParameters::default()
         };
-        let mut schedule = FaultSchedule::draw(&plan);
+        let mut schedule = Schedule::draw(&plan);
         schedule
             .events
             .extend(OperatorTask::ALL.map(|task| ScheduleEvent::Task(task, ReplicaId(2)).at(5_000_000)));

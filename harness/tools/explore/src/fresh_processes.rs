@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::case::Case;
 use super::outcome::ExploreError;
 use super::repeat::{REPEATED_SCHEDULES, default_plan};
-use super::schedule::FaultSchedule;
+use super::schedule::Schedule;
 
 /// The number of new processes that repeat a schedule.
 const REPEAT_PROCESSES: usize = 2;
@@ -107,7 +107,7 @@ pub fn check_determinism_of(on: &Registration) -> Result<Option<String>, Explore
     let descriptor = on.protocol.descriptor();
     let settings = Settings::checked(on.settings.clone(), &descriptor)?;
     let difference = |seed| {
-        let schedule = FaultSchedule::for_protocol(protocol, &settings, &default_plan(&descriptor), seed);
+        let schedule = Schedule::for_protocol(protocol, &settings, &default_plan(&descriptor), seed);
         Case::new(&on.name, &descriptor, &settings, schedule).first_difference(on).transpose()
     };
     (0..REPEATED_SCHEDULES).find_map(difference).transpose()

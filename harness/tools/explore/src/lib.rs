@@ -14,7 +14,7 @@ mod hang;
 mod history;
 mod inner_invariants;
 mod invariants;
-mod legacy;
+mod json;
 mod memory;
 mod operator;
 mod outcome;
@@ -34,16 +34,14 @@ mod watch;
 mod wide;
 
 pub use case::{Case, EXTENSION, Explained, ExplanationFiles, FINDINGS};
+pub use event::ScheduleEvent;
 pub use fresh_processes::{TraceRequest, check_determinism_of};
 pub use gaps::out_of_reach;
 pub use hang::{Hang, StackOf, with_watchdog};
-pub use legacy::{Action, Schedule, Shrunk, Step, differs_again, run, shrink};
 pub use outcome::{ExploreError, Outcome, Promise, Violation};
 pub use page::render_finding_page;
-pub use repeat::{not_deterministic, varied_differs_again};
-pub use schedule::{Conditions, ScheduleParameters};
-pub use shrink::are_alike;
-pub use sweep::{
-    FailingSeed, ScheduleSeries, Search, ShrinkLimits, Survey, SweepOptions, SweepReport, survey,
-    survey_varied, sweep,
-};
+pub use repeat::not_deterministic;
+pub use run::{ScheduleResult, run_schedule};
+pub use schedule::{Conditions, Schedule, ScheduleParameters};
+pub use shrink::{are_alike, minimize};
+pub use sweep::{FailingSeed, ScheduleSeries, Search, ShrinkLimits, Survey, SweepReport};

@@ -17,7 +17,7 @@ use protocol_core::{
 
 use super::operator::OperatorTask;
 use super::outcome::ExploreError;
-use super::schedule::FaultSchedule;
+use super::schedule::Schedule;
 
 /// The prefix of the violation's message.
 pub(super) const MEMORY_GROWTH_PREFIX: &str = "memory grows without bound";
@@ -57,7 +57,7 @@ pub(super) fn skip_reason(protocol: &dyn Protocol) -> Option<&'static str> {
 pub(super) fn find_growth(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &FaultSchedule,
+    schedule: &Schedule,
 ) -> Result<Option<String>, ExploreError> {
     let descriptor = protocol.descriptor();
     let mut values = settings.values().clone();

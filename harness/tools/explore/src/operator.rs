@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use consensus_bench_run::control::{RequestTimer, can_change_members, can_move_leader};
 use protocol_core::{Change, Members, Observation, Protocol, ReplicaId, Simulation};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 /// The interval at which a membership request is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -13,13 +13,16 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const STATE_BYTES: u64 = 100;
 
 /// An operator's task for one replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum OperatorTask {
+pub enum OperatorTask {
+    /// Adds the replica as a member.
     Add,
     /// Removes the replica. If fewer than two members would be left, all other replicas become the members.
     Remove,
+    /// Makes the replica the leader.
     MoveLeader,
+    /// Compacts the replica's log.
     Compact,
 }
 

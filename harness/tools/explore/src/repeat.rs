@@ -6,7 +6,7 @@ use protocol_core::{Descriptor, Protocol, Settings};
 
 use super::outcome::ExploreError;
 use super::run::run_schedule;
-use super::schedule::{FaultSchedule, ScheduleParameters};
+use super::schedule::{Schedule, ScheduleParameters};
 
 /// The number of schedules that are run twice before counting. They cover a few kinds of faults, and take milliseconds.
 pub(super) const REPEATED_SCHEDULES: u64 = 3;
@@ -17,7 +17,7 @@ pub(super) const NOT_DETERMINISTIC_PREFIX: &str = "this replica is not determini
 pub(super) fn first_difference(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &FaultSchedule,
+    schedule: &Schedule,
 ) -> Result<Option<String>, ExploreError> {
     let traces = [Trace::default(), Trace::default()];
     for trace in &traces {
@@ -26,26 +26,12 @@ pub(super) fn first_difference(
     Ok(traces[0].difference(&traces[1]))
 }
 
-/// Runs the varied schedule of the plan's seed twice, and returns the same as [`differs_again`](super::differs_again).
-pub fn varied_differs_again(
-    protocol: &dyn Protocol,
-    settings: &Settings,
-    plan: &ScheduleParameters,
-    replicas: Option<usize>,
-) -> Result<Option<String>, ExploreError> {
-    first_difference(
-        protocol,
-        settings,
-        &FaultSchedule::varied(protocol, settings, replicas, plan.fifo, plan.seed),
-    )
-}
-
 /// Runs a few schedules twice on a cluster of the default size, and describes the first event that differs. A schedule
 /// that cannot run is ignored here, because counting reports that error.
 pub fn not_deterministic(protocol: &dyn Protocol, settings: &Settings) -> Option<String> {
     let plan = default_plan(&protocol.descriptor());
     (0..REPEATED_SCHEDULES).find_map(|seed| {
-        let schedule = FaultSchedule::for_protocol(protocol, settings, &plan, seed);
+        let schedule = Schedule::for_protocol(protocol, settings, &plan, seed);
         first_difference(protocol, settings, &schedule).ok().flatten()
     })
 }

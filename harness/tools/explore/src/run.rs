@@ -21,9 +21,9 @@ use super::history::EntryKind;
 use super::invariants::Invariants;
 use super::memory;
 use super::operator::Operator;
-use super::outcome::{ExploreError, Outcome, Promise, Violation};
+use super::outcome::{ExploreError, Outcome, Promise};
 use super::panics;
-use super::schedule::{Ending, FaultSchedule};
+use super::schedule::{Ending, Schedule};
 use super::situation::Situation;
 use super::strike::StrikeQueue;
 use super::watch::{Blame, Watch};
@@ -48,34 +48,18 @@ const MAX_DURABILITY_TESTS: usize = 2;
 
 /// The result of a run.
 #[derive(Default)]
-pub(super) struct ScheduleResult {
-    pub(super) outcome: Outcome,
+pub struct ScheduleResult {
+    /// The violations and the counts.
+    pub outcome: Outcome,
     /// Whether the run reached the event limit. Its violations are still real, but without any it has no verdict.
-    pub(super) is_cut_off: bool,
-}
-
-impl ScheduleResult {
-    /// Returns the outcome, with a violation added if the run has no verdict. This is for callers that treat an outcome
-    /// without violations as a pass.
-    pub(super) fn into_outcome(mut self) -> Outcome {
-        if self.is_cut_off && self.outcome.violations.is_empty() {
-            self.outcome.violations.push(cut_off_violation());
-        }
-        self.outcome
-    }
-}
-
-/// Returns the violation that represents a cut-off run in types that cannot express "no verdict".
-pub(super) fn cut_off_violation() -> Violation {
-    let what = format!("{MAX_EVENTS} events without finishing: possible message storm");
-    Violation { promise: Promise::Liveness, what }
+    pub is_cut_off: bool,
 }
 
 /// Runs a schedule, ends all faults, and checks the final state of clients and replicas. `trace` records every event.
-pub(super) fn run_schedule(
+pub fn run_schedule(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &FaultSchedule,
+    schedule: &Schedule,
     trace: Option<&Trace>,
 ) -> Result<ScheduleResult, ExploreError> {
     run_watched(protocol, settings, schedule, trace, &mut Watch::for_violations())
@@ -86,7 +70,7 @@ pub(super) fn run_schedule(
 pub(super) fn run_watched(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &FaultSchedule,
+    schedule: &Schedule,
     trace: Option<&Trace>,
     watch: &mut Watch,
 ) -> Result<ScheduleResult, ExploreError> {
@@ -96,7 +80,7 @@ pub(super) fn run_watched(
 fn run_on_this_thread(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &FaultSchedule,
+    schedule: &Schedule,
     trace: Option<&Trace>,
     watch: &mut Watch,
 ) -> Result<ScheduleResult, ExploreError> {
@@ -197,7 +181,7 @@ impl<'a> ScheduleRun<'a> {
     fn start(
         protocol: &dyn Protocol,
         settings: &Settings,
-        schedule: &FaultSchedule,
+        schedule: &Schedule,
         trace: Option<&Trace>,
         watch: &'a mut Watch,
     ) -> Result<ScheduleRun<'a>, ExploreError> {
@@ -289,7 +273,7 @@ impl<'a> ScheduleRun<'a> {
         }
     }
 
-    fn run_events(&mut self, schedule: &FaultSchedule) -> Result<(), ExploreError> {
+    fn run_events(&mut self, schedule: &Schedule) -> Result<(), ExploreError> {
         for &TimedEvent { at_us, event } in &schedule.events {
             self.run_until(time_from_us(at_us))?;
             if self.is_at_limit() {

@@ -10,7 +10,7 @@ use consensus_bench_load::machine::parse_schedstat;
 use protocol_core::simulation::Witness;
 use protocol_core::{ReplicaId, Time, locked};
 
-use super::schedule::FaultSchedule;
+use super::schedule::Schedule;
 
 /// The watchdog's polling interval.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -19,7 +19,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 static RUNNING: Mutex<Option<Vec<Weak<RunningSchedule>>>> = Mutex::new(None);
 
 /// A schedule with the name and the settings of its protocol.
-pub(super) type NamedSchedule = (String, BTreeMap<String, f64>, FaultSchedule);
+pub(super) type NamedSchedule = (String, BTreeMap<String, f64>, Schedule);
 
 /// Returns the running schedules. Only schedules that begin after the first call are included.
 pub(super) fn all() -> Vec<Arc<RunningSchedule>> {

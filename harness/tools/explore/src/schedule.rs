@@ -1,4 +1,4 @@
-//! The internal form of a schedule: the events and their times. It is plain data drawn from a seed, so it can be
+//! A schedule: the events and their times. It is plain data drawn from a seed, so it can be
 //! printed, replayed and shrunk.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,7 +80,7 @@ pub struct Conditions {
 
 /// The complete description of one run. Times are in microseconds.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct FaultSchedule {
+pub struct Schedule {
     /// The seed for the random numbers of links and replicas.
     pub(super) seed: u64,
     pub(super) replicas: usize,
@@ -93,7 +93,7 @@ pub(super) struct FaultSchedule {
     /// Times at which clients send a command, ascending; the first is command 0.
     pub(super) commands_us: Vec<u64>,
     /// The events, in order of time.
-    pub(super) events: Vec<TimedEvent>,
+    pub events: Vec<TimedEvent>,
     /// The time at which all faults end.
     pub(super) horizon_us: u64,
     /// The faults that wait for decisive moments, in order.
@@ -147,7 +147,7 @@ impl Variation {
     }
 }
 
-impl FaultSchedule {
+impl Schedule {
     pub(super) fn is_wide(&self) -> bool {
         self.variation.as_ref().is_some_and(|variation| variation.is_wide)
     }
@@ -196,12 +196,12 @@ impl FaultSchedule {
     }
 
     /// Returns the number of events, strikes and commands, which shrinking reduces.
-    pub(super) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         self.events.len() + self.strikes.len() + self.commands_us.len()
     }
 }
 
-impl fmt::Display for FaultSchedule {
+impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.conditions;
         let order = if fifo { "in order" } else { "in any order" };

@@ -3,7 +3,7 @@
 
 use super::file::extract_numbers;
 use super::outcome::{Promise, Violation};
-use super::schedule::{Ending, FaultSchedule};
+use super::schedule::{Ending, Schedule};
 
 /// Returns whether two violations differ only in their numbers, and in the details after their first clause.
 pub fn are_alike(one: &Violation, other: &Violation) -> bool {
@@ -19,11 +19,11 @@ pub fn are_alike(one: &Violation, other: &Violation) -> bool {
 
 /// Removes the parts of a schedule that are not needed for `fails` to hold, in at most `budget` runs. Returns the
 /// smallest failing schedule found, and the number of runs.
-pub(super) fn minimize(
-    schedule: FaultSchedule,
+pub fn minimize(
+    schedule: Schedule,
     budget: usize,
-    fails: impl FnMut(&FaultSchedule) -> bool,
-) -> (FaultSchedule, usize) {
+    fails: impl FnMut(&Schedule) -> bool,
+) -> (Schedule, usize) {
     let mut shrinker = Shrinker { best: schedule, runs: 0, budget, fails };
     loop {
         let size = shrinker.best.size();
@@ -40,15 +40,15 @@ pub(super) fn minimize(
 }
 
 struct Shrinker<F> {
-    best: FaultSchedule,
+    best: Schedule,
     runs: usize,
     budget: usize,
     fails: F,
 }
 
-impl<F: FnMut(&FaultSchedule) -> bool> Shrinker<F> {
+impl<F: FnMut(&Schedule) -> bool> Shrinker<F> {
     /// Keeps the candidate if it fails too, and returns whether it was kept.
-    fn attempt(&mut self, candidate: FaultSchedule) -> bool {
+    fn attempt(&mut self, candidate: Schedule) -> bool {
         if self.runs >= self.budget || candidate == self.best {
             return false;
         }
@@ -62,7 +62,7 @@ impl<F: FnMut(&FaultSchedule) -> bool> Shrinker<F> {
 
     /// Tries to remove halves of a list, then quarters, down to single items. Starts at the end, because items after a
     /// failure are never needed.
-    fn remove_chunks<T>(&mut self, list: impl Fn(&mut FaultSchedule) -> &mut Vec<T>) {
+    fn remove_chunks<T>(&mut self, list: impl Fn(&mut Schedule) -> &mut Vec<T>) {
         let mut chunk = list(&mut self.best).len().div_ceil(2);
         while chunk > 0 {
             let mut end = list(&mut self.best).len();
@@ -84,7 +84,7 @@ impl<F: FnMut(&FaultSchedule) -> bool> Shrinker<F> {
             candidate.variation.as_mut().map(|variation| variation.settings.remove(name));
             self.attempt(candidate);
         }
-        let calmer: [fn(&mut FaultSchedule); 8] = [
+        let calmer: [fn(&mut Schedule); 8] = [
             |schedule| schedule.variation.iter_mut().for_each(|variation| variation.restarts_all = false),
             |schedule| {
                 schedule.variation.iter_mut().for_each(|variation| variation.ending = Ending::Recovery)
@@ -106,10 +106,16 @@ impl<F: FnMut(&FaultSchedule) -> bool> Shrinker<F> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Action, Schedule, ScheduleParameters, shrink};
+    use protocol_core::Fault;
+
+    use crate::{Schedule, ScheduleEvent, ScheduleParameters, minimize};
 
     fn crashes(schedule: &Schedule) -> usize {
-        schedule.steps.iter().filter(|step| matches!(step.action, Action::Crash { .. })).count()
+        schedule
+            .events
+            .iter()
+            .filter(|timed| matches!(timed.event, ScheduleEvent::Fault(Fault::Crash(_))))
+            .count()
     }
 
     fn busy() -> Schedule {
@@ -121,9 +127,8 @@ mod tests {
 
     #[test]
     fn shrinking_keeps_only_the_necessary_steps() {
-        let shrunk = shrink(&busy(), 10_000, |it| crashes(it) >= 2 && it.commands_us.len() >= 3);
-        let left = &shrunk.schedule;
-        assert_eq!((left.steps.len(), crashes(left), left.commands_us.len()), (2, 2, 3));
+        let (left, _) = minimize(busy(), 10_000, |it| crashes(it) >= 2 && it.commands_us.len() >= 3);
+        assert_eq!((left.events.len(), crashes(&left), left.commands_us.len()), (2, 2, 3));
         assert_eq!((left.conditions.loss, left.conditions.fifo), (0.0, true));
     }
 
@@ -146,11 +151,11 @@ mod tests {
     #[test]
     fn shrinking_respects_its_budget_and_keeps_an_irreducible_schedule() {
         let mut runs = 0;
-        let shrunk = shrink(&busy(), 17, |_| {
+        let (left, counted) = minimize(busy(), 17, |_| {
             runs += 1;
             false
         });
-        assert_eq!((shrunk.runs, runs), (17, 17));
-        assert_eq!(shrunk.schedule, busy());
+        assert_eq!((counted, runs), (17, 17));
+        assert_eq!(left, busy());
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use consensus_bench_data::plan::all_links;
+use consensus_bench_data::scenario::all_links;
 use consensus_bench_run::control::live_leader;
 use protocol_core::{Fault, MessageKind, Observation, ReplicaId, ReplicaStatus, Time};
 

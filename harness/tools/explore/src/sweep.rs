@@ -1,6 +1,5 @@
 //! Runs many seeds of one plan on all cores, and reports the findings in order of seed.
 
-use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
@@ -13,11 +12,10 @@ use protocol_core::{Protocol, Settings, check_size, locked};
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;
-use super::legacy::Schedule;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
-use super::repeat::{NOT_DETERMINISTIC_PREFIX, first_difference};
-use super::run::{MAX_EVENTS, ScheduleResult, cut_off_violation, run_watched};
-use super::schedule::{FaultSchedule, ScheduleParameters};
+use super::repeat::first_difference;
+use super::run::{MAX_EVENTS, ScheduleResult, run_watched};
+use super::schedule::{Schedule, ScheduleParameters};
 use super::shrink::{are_alike, minimize};
 use super::watch::Watch;
 
@@ -29,17 +27,6 @@ const PIPE_SLOWDOWN: u64 = 30;
 /// The least number of events charged for a run during shrinking, because a run that crashes reports none.
 const MIN_EVENTS_PER_RUN: u64 = 2_000;
 
-/// The seeds to run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SweepOptions {
-    /// The parameters from which schedules are drawn, including the first seed.
-    pub plan: ScheduleParameters,
-    /// The number of seeds, starting at the plan's seed.
-    pub seeds: u64,
-    /// The most runs for shrinking one schedule.
-    pub shrink_budget: usize,
-}
-
 /// A seed that violated a guarantee.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FailingSeed {
@@ -49,16 +36,8 @@ pub struct FailingSeed {
     pub violations: Vec<Violation>,
     /// A smaller schedule that also violates the first of these guarantees, with its violations. Only the first finding
     /// for each guarantee has one. It is `None` if the runs are not deterministic, which a violation then reports.
+    #[serde(skip_deserializing, serialize_with = "super::json::serialize_plain")]
     pub shrunk: Option<(Schedule, Vec<Violation>)>,
-}
-
-impl FailingSeed {
-    /// Returns whether this is the first finding for its first violated guarantee. Such a finding was shrunk, or says
-    /// why it could not be.
-    pub fn is_first_of_its_kind(&self) -> bool {
-        self.shrunk.is_some()
-            || self.violations.iter().any(|found| found.what.starts_with(NOT_DETERMINISTIC_PREFIX))
-    }
 }
 
 /// The results of a sweep.
@@ -83,15 +62,11 @@ pub struct SweepReport {
 
 /// The results of a sweep, including the seeds without a verdict.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Survey {
     /// The totals of all seeds, and the findings.
     pub report: SweepReport,
     /// The seeds that were cut off at the event limit before any violation, ascending. They neither passed nor failed.
     pub undecided: Vec<u64>,
-    /// The equivalent of [`FailingSeed::shrunk`] for varied schedules, by seed: the smaller schedule as text, and its
-    /// violations.
-    pub shrunk_varied: BTreeMap<u64, (String, Vec<Violation>)>,
 }
 
 impl Survey {
@@ -133,49 +108,6 @@ struct Totals {
     error: Option<(u64, ExploreError)>,
 }
 
-/// Runs a [`survey`], and reports undecided seeds as liveness violations. This is for callers that treat a report
-/// without findings as a pass.
-pub fn sweep(
-    protocol: &dyn Protocol,
-    settings: &Settings,
-    sweep: &SweepOptions,
-    progress: impl Fn() + Sync,
-) -> Result<SweepReport, ExploreError> {
-    let Survey { mut report, undecided, .. } = survey(protocol, settings, sweep, progress)?;
-    let not_live = |seed| FailingSeed { seed, violations: vec![cut_off_violation()], shrunk: None };
-    report.findings.extend(undecided.into_iter().map(not_live));
-    report.findings.sort_by_key(|finding| finding.seed);
-    Ok(report)
-}
-
-/// Runs all seeds and shrinks the findings. `progress` is called after each seed. After Ctrl-C, returns the results so
-/// far.
-pub fn survey(
-    protocol: &dyn Protocol,
-    settings: &Settings,
-    sweep: &SweepOptions,
-    progress: impl Fn() + Sync,
-) -> Result<Survey, ExploreError> {
-    let name = protocol.descriptor().name;
-    Search { name, protocol, settings, plan: sweep.plan, series: ScheduleSeries::Plain }
-        .survey(sweep, &progress)
-}
-
-/// Runs a [`survey`] of varied schedules. Each seed also draws the cluster size unless `replicas` is given, tunables
-/// that the settings leave open, Byzantine replicas, the load, and faults at decisive moments. Only `seed` and `fifo`
-/// of the plan are used.
-pub fn survey_varied(
-    protocol: &dyn Protocol,
-    settings: &Settings,
-    sweep: &SweepOptions,
-    replicas: Option<usize>,
-    progress: impl Fn() + Sync,
-) -> Result<Survey, ExploreError> {
-    let name = protocol.descriptor().name;
-    let series = ScheduleSeries::Varied(replicas);
-    Search { name, protocol, settings, plan: sweep.plan, series }.survey(sweep, &progress)
-}
-
 /// A search through the seeded schedules of one protocol.
 #[derive(Clone, Copy)]
 pub struct Search<'a> {
@@ -194,9 +126,10 @@ pub struct Search<'a> {
 /// A kind of schedules, with its own series of seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScheduleSeries {
-    /// The schedules of [`survey`].
+    /// Schedules that follow their parameters.
     Plain,
-    /// The schedules of [`survey_varied`], with an optional cluster size.
+    /// Schedules whose seed also draws open settings, Byzantine replicas, the load, faults at decisive moments, and the
+    /// cluster size unless it is given. Of the parameters, only `seed` and `fifo` are used.
     Varied(Option<usize>),
     /// Varied schedules with rare settings and harder endings, with an optional cluster size.
     Wide(Option<usize>),
@@ -213,8 +146,8 @@ pub struct ShrinkLimits {
 
 impl Search<'_> {
     /// Runs `seeds` seeds without shrinking. After Ctrl-C, returns the results so far.
-    pub fn run(&self, seeds: u64, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
-        self.run_observed(seeds, &|_, _| progress())
+    pub fn run(&self, seeds: u64) -> Result<Survey, ExploreError> {
+        self.run_observed(seeds, &|_, _| ())
     }
 
     /// Runs seeds like [`Search::run`], and calls `observe` with each seed and its violations.
@@ -289,7 +222,7 @@ impl Search<'_> {
             firsts.is_some_and(|(now, found)| are_alike(now, found))
         };
         let mut events_left = effort.events / if is_program(self.protocol) { PIPE_SLOWDOWN } else { 1 };
-        let fails = |candidate: &FaultSchedule| {
+        let fails = |candidate: &Schedule| {
             let started = Instant::now();
             let Some(Ok(ran)) = (events_left > 0).then(|| self.run_one(candidate)) else { return false };
             let spent = if has_hung(&ran.outcome, started.elapsed()) { u64::MAX } else { ran.outcome.events };
@@ -298,17 +231,14 @@ impl Search<'_> {
         };
         let (shrunk, _) = minimize(schedule, effort.runs, fails);
         let violations = self.run_one(&shrunk)?.outcome.violations;
-        match shrunk.variation {
-            None => finding.shrunk = Some((Schedule::from(&shrunk), violations)),
-            Some(_) => drop(survey.shrunk_varied.insert(finding.seed, (shrunk.to_string(), violations))),
-        }
+        finding.shrunk = Some((shrunk.clone(), violations));
         Ok(Some(self.make_case(shrunk)))
     }
 
-    /// Runs the sweep's seeds, and shrinks the first finding of each kind.
-    pub fn survey(&self, sweep: &SweepOptions, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
-        let mut survey = self.run(sweep.seeds, progress)?;
-        let effort = ShrinkLimits { runs: sweep.shrink_budget, events: u64::MAX };
+    /// Runs `seeds` seeds, and shrinks the first finding of each kind in at most `runs` runs.
+    pub fn survey(&self, seeds: u64, runs: usize) -> Result<Survey, ExploreError> {
+        let mut survey = self.run(seeds)?;
+        let effort = ShrinkLimits { runs, events: u64::MAX };
         let shrink_all = || {
             let firsts = survey.first_of_each_kind();
             firsts.into_iter().try_for_each(|index| self.shrink(&mut survey, index, effort, |_| ()).map(drop))
@@ -318,24 +248,24 @@ impl Search<'_> {
         Ok(survey)
     }
 
-    fn draw(&self, seed: u64) -> FaultSchedule {
+    fn draw(&self, seed: u64) -> Schedule {
         let protocol = self.protocol;
         let settings = self.settings;
         let fifo = self.plan.fifo;
         match self.series {
-            ScheduleSeries::Plain => FaultSchedule::for_protocol(protocol, settings, &self.plan, seed),
-            ScheduleSeries::Varied(size) => FaultSchedule::varied(protocol, settings, size, fifo, seed),
-            ScheduleSeries::Wide(size) => FaultSchedule::wide(protocol, settings, size, fifo, seed),
+            ScheduleSeries::Plain => Schedule::for_protocol(protocol, settings, &self.plan, seed),
+            ScheduleSeries::Varied(size) => Schedule::varied(protocol, settings, size, fifo, seed),
+            ScheduleSeries::Wide(size) => Schedule::wide(protocol, settings, size, fifo, seed),
         }
     }
 
-    fn run_one(&self, schedule: &FaultSchedule) -> Result<ScheduleResult, ExploreError> {
+    fn run_one(&self, schedule: &Schedule) -> Result<ScheduleResult, ExploreError> {
         let mut watch =
             Watch::for_violations().with_hang_detection(|| self.make_case(schedule.clone()).into_parts());
         run_watched(self.protocol, self.settings, schedule, None, &mut watch)
     }
 
-    fn make_case(&self, schedule: FaultSchedule) -> Case {
+    fn make_case(&self, schedule: Schedule) -> Case {
         Case::new(self.name, &self.protocol.descriptor(), self.settings, schedule)
     }
 }
@@ -390,6 +320,6 @@ impl Totals {
         let elapsed_s = elapsed.as_secs_f64();
         let events_per_s = if elapsed_s > 0.0 { events as f64 / elapsed_s } else { 0.0 };
         let report = SweepReport { plan, seeds, elapsed_s, events, events_per_s, acknowledged, findings };
-        Ok(Survey { report, undecided, shrunk_varied: BTreeMap::new() })
+        Ok(Survey { report, undecided })
     }
 }

@@ -2,8 +2,7 @@
 //! decisive moments. Each seed leaves most kinds of faults out (swarm testing, Groce et al., 2012), so that the others
 //! come often.
 //!
-//! Plain and varied schedules use separate series of seeds, so that a recorded seed keeps its meaning. The released
-//! `Schedule` has no fields for strikes or settings, so a shrunk varied schedule is reported as text.
+//! Plain and varied schedules use separate series of seeds, so that a recorded seed keeps its meaning.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use super::event::ScheduleEvent;
 use super::operator::OperatorTask;
 use super::panics;
-use super::schedule::{FaultSchedule, ScheduleParameters, TIMING, Variation};
+use super::schedule::{Schedule, ScheduleParameters, TIMING, Variation};
 use super::strike::{Strike, StrikeFault, Trigger};
 
 /// The cluster sizes to draw from. Common sizes are repeated to make them more likely.
@@ -29,7 +28,7 @@ const STRIKES: usize = 40;
 /// The stream of random numbers that plain schedules do not use.
 const VARIED_STREAM: u64 = 4;
 
-impl FaultSchedule {
+impl Schedule {
     /// Draws a varied schedule. Given settings and a given cluster size are kept.
     pub(super) fn varied(
         protocol: &dyn Protocol,
@@ -37,7 +36,7 @@ impl FaultSchedule {
         replicas: Option<usize>,
         fifo: bool,
         seed: u64,
-    ) -> FaultSchedule {
+    ) -> Schedule {
         let descriptor = protocol.descriptor();
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(VARIED_STREAM);
@@ -59,7 +58,7 @@ impl FaultSchedule {
             behaviours,
         };
 
-        let mut schedule = FaultSchedule::for_protocol(protocol, settings, &plan, seed);
+        let mut schedule = Schedule::for_protocol(protocol, settings, &plan, seed);
         // A strike must happen before the messages of its moment arrive, so the cluster is inspected once per link
         // delay.
         schedule.conditions.delay_us = random.random_range(1_000..=4_000);

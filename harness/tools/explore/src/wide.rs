@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use super::event::ScheduleEvent;
 use super::memory;
 use super::operator::OperatorTask;
-use super::schedule::{Ending, FaultSchedule, ScheduleParameters, Variation};
+use super::schedule::{Ending, Schedule, ScheduleParameters, Variation};
 use super::strike::{Strike, StrikeFault, Trigger};
 
 /// The stream of random numbers that other schedules do not use.
@@ -32,7 +32,7 @@ pub(super) fn is_long_run(seed: u64) -> bool {
     seed % ONE_LONG_RUN_IN == FIRST_LONG_RUN
 }
 
-impl FaultSchedule {
+impl Schedule {
     /// Draws a wide schedule. Given settings and a given cluster size are kept.
     pub(super) fn wide(
         protocol: &dyn Protocol,
@@ -40,7 +40,7 @@ impl FaultSchedule {
         replicas: Option<usize>,
         fifo: bool,
         seed: u64,
-    ) -> FaultSchedule {
+    ) -> Schedule {
         let descriptor = protocol.descriptor();
         if is_long_run(seed) && memory::skip_reason(protocol).is_none() {
             let replicas = replicas.unwrap_or(descriptor.size_for(ScheduleParameters::default().replicas));
@@ -53,11 +53,11 @@ impl FaultSchedule {
                 ..ScheduleParameters::default()
             };
             let variation = Variation { is_wide: true, ending: Ending::LongRun, ..Variation::default() };
-            return FaultSchedule { variation: Some(variation), ..FaultSchedule::draw(&nothing) };
+            return Schedule { variation: Some(variation), ..Schedule::draw(&nothing) };
         }
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(WIDE_STREAM);
-        let mut schedule = FaultSchedule::varied(protocol, settings, replicas, fifo, random.random());
+        let mut schedule = Schedule::varied(protocol, settings, replicas, fifo, random.random());
         schedule.seed = seed;
         let variation = schedule.variation.get_or_insert_default();
         variation.is_wide = true;

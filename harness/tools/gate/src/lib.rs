@@ -6,4 +6,4 @@ pub mod command;
 pub mod gate;
 pub mod noise;
 
-pub use consensus_bench_judge::{policy, released, report};
+pub use consensus_bench_judge::{policy, report};

@@ -11,8 +11,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use consensus_bench_data::results::{Metric, Outcome, SCHEMA_VERSION};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{Metric, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
 use consensus_bench_store::check_name;
 use rusqlite::{Connection, Transaction, TransactionBehavior, named_params, params};
 use serde::{Deserialize, Serialize};
@@ -48,7 +47,7 @@ pub use trials::{TRIAL_RETENTION, TrialConditions, TrialEntry};
 pub struct History {
     path: PathBuf,
     connection: Connection,
-    /// Whether the table of plans exists. It is missing from an older database that is read-only and so was not
+    /// Whether the table of scenarios exists. It is missing from an older database that is read-only and so was not
     /// migrated.
     has_plans: bool,
 }
@@ -87,20 +86,25 @@ impl History {
     /// entry is durable when this function returns.
     ///
     /// Entries whose lifetime is over are removed in the same transaction.
-    pub fn record(&mut self, run: &Run, row: &Row, retention: &Retention) -> Result<EntryId, HistoryError> {
+    pub fn record(
+        &mut self,
+        run: &RunResults,
+        row: &ScenarioResult,
+        retention: &Retention,
+    ) -> Result<EntryId, HistoryError> {
         self.record_at(run, row, retention, now_unix_ms())
     }
 
     /// Records a result like [`record`](History::record), with `now_ms` as the current time.
     pub fn record_at(
         &mut self,
-        run: &Run,
-        row: &Row,
+        run: &RunResults,
+        row: &ScenarioResult,
         retention: &Retention,
         now_ms: i64,
     ) -> Result<EntryId, HistoryError> {
         // Without a plan of its own, the entry may still find its timeline in the run's folder.
-        let plan = (!row.has_lost_its_timeline()).then(|| rows::serialize_plan(row)).transpose()?;
+        let scenario = (!row.has_lost_its_timeline()).then(|| rows::serialize_plan(row)).transpose()?;
         check_namespace(&retention.namespace)?;
         let (json, kept) = json_round_trip(row)?;
         let expires = retention.expiry(now_ms);
@@ -115,7 +119,7 @@ impl History {
                 named_params! {
                     ":namespace": retention.namespace,
                     ":key": entry_key(&kept),
-                    ":scenario": kept.plan.name,
+                    ":scenario": kept.scenario.name,
                     ":protocol": kept.protocol,
                     ":run_id": run.run_id,
                     ":recorded": now_ms,
@@ -131,8 +135,9 @@ impl History {
             )?;
             let id = EntryId(transaction.last_insert_rowid());
             insert_metrics(transaction, id, &kept)?;
-            if let Some(plan) = plan {
-                transaction.execute("INSERT INTO plans (entry, plan) VALUES (?, ?)", params![id.0, plan])?;
+            if let Some(scenario) = scenario {
+                transaction
+                    .execute("INSERT INTO plans (entry, plan) VALUES (?, ?)", params![id.0, scenario])?;
             }
             Ok(id)
         })
@@ -184,7 +189,7 @@ pub fn now_unix_ms() -> i64 {
 }
 
 /// Returns the metrics of a result, or an empty slice if tables withhold its numbers.
-pub fn metrics_of(row: &Row) -> &[Metric] {
+pub fn metrics_of(row: &ScenarioResult) -> &[Metric] {
     if shows_numbers(row) { &row.metrics } else { &[] }
 }
 
@@ -202,8 +207,8 @@ pub fn before(now_ms: i64, age: Duration) -> i64 {
 }
 
 /// Returns the key that identifies repeated measurements: scenario, protocol, network, storage and variant.
-pub fn entry_key(row: &Row) -> String {
-    let scenario = &row.plan;
+pub fn entry_key(row: &ScenarioResult) -> String {
+    let scenario = &row.scenario;
     let network = row.network_name();
     let storage = scenario.storage.name();
     format!("{}/{}/{network}/{storage}{}", scenario.name, row.protocol, row.variant_after("/"))
@@ -220,7 +225,7 @@ fn outcome_name(outcome: &Outcome) -> &'static str {
 
 /// Serializes a result as JSON and parses it back, returning both. JSON cannot represent infinity, and an error now is
 /// better than an entry that turns out to be unreadable weeks later.
-fn json_round_trip(row: &Row) -> Result<(String, Row), HistoryError> {
+fn json_round_trip(row: &ScenarioResult) -> Result<(String, ScenarioResult), HistoryError> {
     let refused = |error: serde_json::Error| HistoryError::NotReadableBack {
         key: entry_key(row),
         reason: error.to_string(),
@@ -230,8 +235,8 @@ fn json_round_trip(row: &Row) -> Result<(String, Row), HistoryError> {
     Ok((json, kept))
 }
 
-fn insert_metrics(transaction: &Transaction<'_>, id: EntryId, row: &Row) -> rusqlite::Result<()> {
-    // If two metrics have the same name, the first is used, as in `Row::metric`.
+fn insert_metrics(transaction: &Transaction<'_>, id: EntryId, row: &ScenarioResult) -> rusqlite::Result<()> {
+    // If two metrics have the same name, the first is used, as in `ScenarioResult::metric`.
     let mut insert = transaction.prepare_cached(
         "INSERT OR IGNORE INTO metrics (entry, name, value, lower, upper, unit) VALUES (?, ?, ?, ?, ?, ?)",
     )?;

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::results::{SCHEMA_VERSION, outside_or_all};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{SCHEMA_VERSION, ScenarioResult, outside_or_all};
 use consensus_bench_data::text::offer;
 use rusqlite::{ToSql, Transaction, named_params};
 use serde::Serialize;
@@ -60,7 +59,7 @@ pub struct Summary {
     /// The commits per second, or `None` if they were not measured or are withheld.
     pub throughput_per_s: Option<f64>,
     /// The 99th percentile of the response time as the tables of runs show it, excluding stalls of the machine (see
-    /// [`Row::headline`]). It is `None` if it was not measured or is withheld.
+    /// [`ScenarioResult::headline`]). It is `None` if it was not measured or is withheld.
     pub response_ns_p99: Option<f64>,
 }
 
@@ -72,7 +71,7 @@ pub struct Entry {
     pub summary: Summary,
     /// The recorded row.
     #[serde(rename = "result")]
-    pub row: Row,
+    pub row: ScenarioResult,
 }
 
 /// A metric of one entry.

@@ -1,8 +1,8 @@
 //! Converts entries to rows, by combining each result with its recorded plan.
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Work;
 use consensus_bench_data::sharing::shared;
 use consensus_bench_data::stored::{RunPlans, StoredWork};
 use consensus_bench_store::{RESULTS_FILE, Store};
@@ -33,18 +33,18 @@ impl PlannedEntry {
 impl Entry {
     /// Returns the entry as it is exported.
     pub fn with_plan(self) -> PlannedEntry {
-        PlannedEntry { plan: StoredWork::beyond_scenario(&self.row.plan), entry: self }
+        PlannedEntry { plan: StoredWork::beyond_scenario(&self.row.scenario), entry: self }
     }
 }
 
 impl History {
-    /// Completes an entry's row, whose stored result does not hold its whole plan.
+    /// Completes an entry's row, whose stored result does not hold its whole scenario.
     pub(super) fn restore_plan(&self, mut entry: Entry) -> Result<Entry, HistoryError> {
         let Entry { summary, row } = &mut entry;
         let of_run =
             || (!scenario_describes_work(row)).then(|| self.plans_from_run_folder(&summary.run_id)).flatten();
-        if let Some(plans) = self.stored_plans(summary.id)?.or_else(of_run) {
-            plans.restore(row);
+        if let Some(scenarios) = self.stored_plans(summary.id)?.or_else(of_run) {
+            scenarios.restore(row);
         }
         Ok(entry)
     }
@@ -58,8 +58,8 @@ impl History {
             select.query_row([id.0], |row| row.get(0)).optional()
         };
         let text = read().map_err(|source| self.sqlite_error(source))?;
-        let plans = text.map(|text| serde_json::from_str(&text)).transpose();
-        plans.map_err(|error| HistoryError::BadResult { id, reason: printable(&error.to_string()) })
+        let scenarios = text.map(|text| serde_json::from_str(&text)).transpose();
+        scenarios.map_err(|error| HistoryError::BadResult { id, reason: printable(&error.to_string()) })
     }
 
     /// Reads the plans from a run's folder next to the history, if it still exists. Older versions stored plans only
@@ -71,24 +71,24 @@ impl History {
 }
 
 /// Serializes a row's plan for the history, in the format of results files.
-pub(super) fn serialize_plan(row: &Row) -> Result<String, serde_json::Error> {
-    let mut plans = RunPlans::default();
-    plans.enter(row);
-    serde_json::to_string(&plans)
+pub(super) fn serialize_plan(row: &ScenarioResult) -> Result<String, serde_json::Error> {
+    let mut scenarios = RunPlans::default();
+    scenarios.enter(row);
+    serde_json::to_string(&scenarios)
 }
 
 /// Returns whether the scenario alone describes the work that a row measured.
-pub(super) fn scenario_describes_work(row: &Row) -> bool {
-    match row.plan.work {
+pub(super) fn scenario_describes_work(row: &ScenarioResult) -> bool {
+    match row.scenario.work {
         Work::Events { .. } => row
-            .plan
+            .scenario
             .episodes()
             .iter()
             .map(|episode| &episode.name)
             .eq(row.faults.iter().map(|fault| &fault.fault)),
         // Only groups, long lives, fixed work and workloads are measured without phases.
         Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) | Work::Path => {
-            !row.plan.phases.is_empty()
+            !row.scenario.phases.is_empty()
         }
         _ => true,
     }
@@ -98,27 +98,26 @@ pub(super) fn scenario_describes_work(row: &Row) -> bool {
 mod tests {
 
     use consensus_bench_data::files;
-    use consensus_bench_data::plan::{Plans, TIMELINE};
-    use consensus_bench_data::results::FaultResult;
-    use consensus_bench_data::row::Run;
+    use consensus_bench_data::results::{FaultResult, RunResults};
+    use consensus_bench_data::scenario::{Scenarios, TIMELINE};
 
     use super::*;
     use crate::{ExportFormat, Filter, Lookback, Prune, Retention, SeriesOptions};
 
-    fn run(number: u32) -> Run {
+    fn run(number: u32) -> RunResults {
         let run = files::sample_run();
-        Run { run_id: format!("20261121T11450{number}.000Z-run"), ..run }
+        RunResults { run_id: format!("20261121T11450{number}.000Z-run"), ..run }
     }
 
-    fn crash_at(at_s: f64) -> Row {
+    fn crash_at(at_s: f64) -> ScenarioResult {
         let text = format!(
             "[[scenario]]\nname = 's'\nstorage = 'wal'\nmeasure.kind = 'virtual_fault_tolerance'\n\
              measure.event = [{{ kind = 'crash', target = 'leader', at_s = {at_s} }}]"
         );
-        let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
-        let mut result = run(0).rows.remove(0);
+        let scenario = Scenarios::parse("s.toml", &text).unwrap().all.remove(0);
+        let mut result = run(0).results.remove(0);
         result.metrics.truncate(1);
-        result.plan = plan;
+        result.scenario = scenario;
         result.faults = vec![FaultResult::empty(TIMELINE.into(), true)];
         result
     }
@@ -161,7 +160,7 @@ mod tests {
             if has_folder {
                 let results = folder.path().join(&run.run_id).join(RESULTS_FILE);
                 std::fs::create_dir(results.parent().unwrap()).unwrap();
-                files::write_results(&results, &Run { rows: vec![row], ..run }).unwrap();
+                files::write_results(&results, &RunResults { results: vec![row], ..run }).unwrap();
             }
         }
         history.connection.execute_batch("DROP TABLE plans; PRAGMA user_version = 2").unwrap();

@@ -5,9 +5,8 @@ mod reader;
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{Better, Class};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Better, Class, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
 use rusqlite::named_params;
 use serde::Serialize;
 
@@ -59,7 +58,7 @@ pub struct MetricSeries {
     /// The fingerprint of the machine, or `None` for an exact metric.
     pub fingerprint: Option<String>,
     /// The scenario as it ran.
-    pub scenario: Plan,
+    pub scenario: Scenario,
     /// Settings that differ from the protocol's defaults.
     pub settings: BTreeMap<String, f64>,
     /// The values, oldest first.
@@ -126,12 +125,12 @@ impl History {
     /// key. Entries with other settings are not read, so they take no time and do not count towards the limit.
     pub fn series_like(
         &self,
-        like: &Row,
+        like: &ScenarioResult,
         lookback: &Lookback<'_>,
     ) -> Result<Vec<MetricSeries>, HistoryError> {
         let _snapshot = self.snapshot()?;
         let parameters = named_params! {
-            ":name": like.plan.name,
+            ":name": like.scenario.name,
             ":of": like.protocol,
             ":settings": serde_json::to_string(&like.settings)?,
             ":before": lookback.before_unix_ms.unwrap_or(i64::MAX),

@@ -10,10 +10,10 @@ use super::*;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-fn result_of(protocol: &str, scenario: &str, p99_ns: f64) -> Row {
-    let mut result = files::sample_run().rows.remove(0);
+fn result_of(protocol: &str, scenario: &str, p99_ns: f64) -> ScenarioResult {
+    let mut result = files::sample_run().results.remove(0);
     result.protocol = protocol.into();
-    result.plan.name = scenario.into();
+    result.scenario.name = scenario.into();
     result.metrics.iter_mut().find(|metric| metric.key.name() == "response_ns_p99").unwrap().value = p99_ns;
     result
 }
@@ -420,11 +420,11 @@ prop_compose! {
         ),
         outcome in outcome(),
         checked in any::<bool>(),
-    ) -> Row {
-        let mut result = files::sample_run().rows.remove(0);
+    ) -> ScenarioResult {
+        let mut result = files::sample_run().results.remove(0);
         let [protocol, scenario, setting, violation, disturbed, unit] = strings;
         result.protocol = protocol;
-        result.plan.name = scenario;
+        result.scenario.name = scenario;
         result.outcome = outcome;
         result.disturbed = vec![disturbed];
         result.safety.checked = checked;

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::{Lifespan, Plan, Plans, Work};
-use consensus_bench_data::results::{Metric, NO_OP, Number};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{Arrivals, ScenarioError, StorageConfig, TransportKind};
+use consensus_bench_data::results::{Metric, NO_OP, Number, ScenarioResult};
+use consensus_bench_data::scenario::{
+    Arrivals, Lifespan, Scenario, ScenarioError, Scenarios, StorageConfig, TransportKind, Work,
+};
 use consensus_bench_data::summary::{AVAILABILITY, MEMORY_COMMANDS, ON_TIME, ON_TIME_DELAY_MS, OUTAGE};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
@@ -76,7 +76,7 @@ pub enum AccuracyError {
 pub struct Experiment {
     protocol: &'static str,
     settings: BTreeMap<String, f64>,
-    plan: Plan,
+    scenario: Scenario,
     answers: Vec<KnownAnswer>,
 }
 
@@ -111,7 +111,7 @@ pub enum AccuracyFinding {
 pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, AccuracyError> {
     let planted = planted_values(set)?;
     let value = |tunable: Tunable| planted[tunable.name];
-    let plans = Plans::of_profile("quick")?;
+    let plans = Scenarios::of_profile("quick")?;
     let experiment =
         |scenario: &str, tunables: &[Tunable], answers: &[KnownAnswer]| -> Result<_, AccuracyError> {
             let mut plan = plans.take(scenario)?;
@@ -119,7 +119,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
             let settings =
                 tunables.iter().map(|tunable| (tunable.name.to_string(), value(*tunable))).collect();
             let protocol = if tunables.is_empty() { NO_OP } else { REFERENCE };
-            Ok(Experiment { protocol, settings, plan, answers: answers.to_vec() })
+            Ok(Experiment { protocol, settings, scenario: plan, answers: answers.to_vec() })
         };
     let known = |quantity, metric, truth, tolerance| KnownAnswer {
         quantity,
@@ -163,7 +163,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         &[FLUSHES],
         &[known("flushes in sequence", metric::FLUSHES_IN_SEQUENCE, value(FLUSHES), 0.0)],
     )?;
-    if let Work::Exact(plan) = &mut flushes.plan.work {
+    if let Work::Exact(plan) = &mut flushes.scenario.work {
         plan.replicas = vec![3];
         plan.clients = vec![1];
         plan.recovery = false;
@@ -189,11 +189,11 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let available = known("availability", &*AVAILABILITY, 1.0, TIGHT_TOLERANCE);
     let on_time = known("on time", &*ON_TIME, on_time_share(silence_s, period_s, fault_s), LOOSE_TOLERANCE);
     let mut crash = experiment("fault_tolerance", &[SILENCE, SILENCE_PERIOD], &[outage, available, on_time])?;
-    if let Work::Events { faults, .. } = &mut crash.plan.work {
+    if let Work::Events { faults, .. } = &mut crash.scenario.work {
         faults.truncate(1);
         faults.iter_mut().for_each(|first| first.for_s = Some(fault_s));
     }
-    crash.plan.replicas = 3;
+    crash.scenario.replicas = 3;
 
     let cpu_floor =
         experiment("fixed_work", &[], &[floor("CPU/commit of no-op", metric::CPU_NS_PER_COMMIT)])?;
@@ -204,7 +204,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         known("its fsyncs/commit", metric::SYNCS_PER_COMMIT, 1.0, LOOSE_TOLERANCE),
     ];
     let mut with_io = experiment("low_load", &[], &with_io)?;
-    let scenario = &mut with_io.plan;
+    let scenario = &mut with_io.scenario;
     scenario.network.kind = TransportKind::Tcp;
     scenario.storage = StorageConfig::Wal;
     scenario.arrivals = Arrivals::Constant;
@@ -234,7 +234,7 @@ fn growth_experiments() -> impl Iterator<Item = Experiment> {
         let experiment = Experiment {
             protocol: REFERENCE,
             settings: BTreeMap::new(),
-            plan: CodePath::named("pending_writes")?.plan(),
+            scenario: CodePath::named("pending_writes")?.scenario(),
             answers: vec![KnownAnswer { quantity, metric: metric::AGEING_FACTOR, truth }],
         };
         Some(experiment.with_setting(GROWTH, law.into()).with_setting(FLUSHES, 1.0))
@@ -296,7 +296,7 @@ impl Experiment {
     /// Sizes the fixed work so that the planted CPU time adds up to `seconds`.
     fn with_work_of(mut self, seconds: f64) -> Experiment {
         let commands = Some((seconds * 1e6 / self.settings[WORK.name]) as u64);
-        self.plan.work = Work::FixedWork(Lifespan { commands, ..Lifespan::default() });
+        self.scenario.work = Work::FixedWork(Lifespan { commands, ..Lifespan::default() });
         self
     }
 
@@ -304,7 +304,7 @@ impl Experiment {
     /// overload a slow reference protocol.
     fn without_ramp(mut self) -> Experiment {
         let rate_per_s = 0.2e6 / self.settings[WORK.name];
-        for phase in &mut self.plan.phases {
+        for phase in &mut self.scenario.phases {
             phase.rate_per_s = rate_per_s;
             phase.duration_s = 0.2;
             phase.ramp = None;
@@ -319,9 +319,9 @@ impl Experiment {
 
     /// Runs the experiment like any other job, with logs in `folder`. Returns no checks if it is interrupted.
     pub fn run(&self, folder: &Path) -> Result<Vec<AnswerCheck>, AccuracyError> {
-        let mut job = job_of(Suite::default().get(self.protocol)?, &self.plan, Limits::default());
+        let mut job = job_of(Suite::default().get(self.protocol)?, &self.scenario, Limits::default());
         job.settings.clone_from(&self.settings);
-        if let Some(path) = CodePath::named(&job.plan.name) {
+        if let Some(path) = CodePath::named(&job.scenario.name) {
             return stoppable(None, || self.check_growth(path, &job)).unwrap_or(Ok(Vec::new()));
         }
         let mut result = complete(job.run(folder, &Progress::default()))?;
@@ -353,7 +353,7 @@ impl Experiment {
         Ok(vec![AnswerCheck { answer, measured, disturbed: Vec::new() }])
     }
 
-    fn checks(&self, row: &Row) -> Vec<AnswerCheck> {
+    fn checks(&self, row: &ScenarioResult) -> Vec<AnswerCheck> {
         let of_cell = |key| Some(Number::of(row.exact.as_ref()?.cells.first()?.metric(key)?));
         let check = |&answer: &KnownAnswer| AnswerCheck {
             answer,

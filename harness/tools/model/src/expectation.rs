@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use consensus_bench_data::files::{Document, FileError, write_atomically};
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::{Event, EventKind, Plans, Work};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{DiskTrouble, FaultTarget};
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::{DiskTrouble, Event, EventKind, FaultTarget, Scenarios, Work};
 use consensus_bench_data::summary::OUTAGE;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_owned::Temporary;
@@ -131,16 +130,16 @@ pub fn longest_flush(survey: &Survey) -> Duration {
 }
 
 fn simulate_disk_stall(one: &Registration) -> Option<DiskStall> {
-    let mut plan = Plans::of_profile("quick").ok()?.take("virtual_disks").ok()?;
+    let mut scenario = Scenarios::of_profile("quick").ok()?.take("virtual_disks").ok()?;
     let stall = Event::new(EventKind::Disk(DiskTrouble::Stall), Some(FaultTarget::Leader));
-    if let Work::Events { load, faults, .. } = &mut plan.work {
+    if let Work::Events { load, faults, .. } = &mut scenario.work {
         load.rate_per_s = 100.0;
         load.for_s = SIMULATED_STALL.as_secs_f64();
         load.repeats = 1;
         *faults = vec![stall];
     }
     let folder = Temporary::folder().ok()?;
-    let row = job_of(one, &plan, Limits::default()).run(folder.path(), &Progress::default());
+    let row = job_of(one, &scenario, Limits::default()).run(folder.path(), &Progress::default());
     let fault = row.faults.first()?;
     let metric = |key: &Key| fault.metric(key).map(|metric| metric.value);
     let outage = Duration::from_nanos(metric(metric::UNAVAILABILITY_NS)? as u64);
@@ -167,7 +166,7 @@ pub fn keep(home: &Path, expected: BTreeMap<String, ExpectedNumbers>) -> Result<
 }
 
 /// Compares the stored predictions with `results`, and returns a line for each prediction that was measured.
-pub fn against(home: &Path, rows: &[Row]) -> Vec<String> {
+pub fn against(home: &Path, rows: &[ScenarioResult]) -> Vec<String> {
     let path = home.join(EXPECTED_FILE);
     if !path.exists() {
         return Vec::new();
@@ -247,7 +246,7 @@ mod tests {
         assert!(against(home.path(), &[]).is_empty());
         let expected =
             ExpectedNumbers { held_per_s: Some(1_000.0), outage_s: None, limit: None, longer_times_ms: None };
-        let mut results = files::sample_run().rows;
+        let mut results = files::sample_run().results;
         results.truncate(1);
         let held = &mut results[0].metrics[0];
         held.key = metric::SUSTAINABLE_PER_S.clone();

@@ -16,8 +16,7 @@ use crate::{
 };
 use clap::{Args, Subcommand};
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::plan::{Plan, Plans, Work};
-use consensus_bench_data::scenario::Place;
+use consensus_bench_data::scenario::{Place, Scenario, Scenarios, Work};
 use consensus_bench_judge::benchmark::split_row;
 use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_load::interrupt;
@@ -40,7 +39,7 @@ use serde::Serialize;
 use consensus_bench_command::admit::single_job;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::overrides::ClusterOverrides;
-use consensus_bench_command::{Format, Source, chosen_plans, help, settings, store, values};
+use consensus_bench_command::{Format, Source, chosen_scenarios, help, settings, store, values};
 
 /// The duration of the run that counts each function's allocations, messages, flushes and signatures.
 const CAUSES_DURATION: Duration = Duration::from_millis(300);
@@ -125,18 +124,22 @@ struct ProfileDifference {
 }
 
 impl Profile {
-    /// Runs the command and returns its exit code. `plans_beside` returns the benchmarks that a preset or file lacks.
-    pub fn run(&self, suite: &Suite, plans_beside: fn(&Plans) -> Vec<Plan>) -> Result<u8, Failure> {
+    /// Runs the command and returns its exit code. `scenarios_beside` returns the benchmarks that a preset or file lacks.
+    pub fn run(
+        &self,
+        suite: &Suite,
+        scenarios_beside: fn(&Scenarios) -> Vec<Scenario>,
+    ) -> Result<u8, Failure> {
         match &self.command {
             Some(ProfileCommand::Diff(compared)) => compared.run(),
-            None => self.make.run(suite, plans_beside),
+            None => self.make.run(suite, scenarios_beside),
         }
     }
 }
 
 impl MakeProfile {
-    fn run(&self, suite: &Suite, plans_beside: fn(&Plans) -> Vec<Plan>) -> Result<u8, Failure> {
-        let jobs = self.jobs(suite, plans_beside)?;
+    fn run(&self, suite: &Suite, scenarios_beside: fn(&Scenarios) -> Vec<Scenario>) -> Result<u8, Failure> {
+        let jobs = self.jobs(suite, scenarios_beside)?;
         let loads: Vec<Option<LoadKind>> = jobs.iter().map(|job| self.load(job)).collect::<Result<_, _>>()?;
         if self.allocations && !HeapProfile::IS_BUILT {
             return Err(ProfileError::from(HeapProfileError::NotBuilt).into());
@@ -156,47 +159,52 @@ impl MakeProfile {
     }
 
     /// Returns the job of the named benchmark, or for `paths` one for each workload that the protocol has.
-    fn jobs(&self, suite: &Suite, plans_beside: fn(&Plans) -> Vec<Plan>) -> Result<Vec<Job>, Failure> {
+    fn jobs(
+        &self,
+        suite: &Suite,
+        scenarios_beside: fn(&Scenarios) -> Vec<Scenario>,
+    ) -> Result<Vec<Job>, Failure> {
         let typed = self.scenario.as_deref().unwrap_or_default();
         let (name, Some(protocol)) =
             self.protocol.as_deref().map_or(split_row(typed), |protocol| (typed, Some(protocol)))
         else {
             return Err(Failure::usage(MISSING_ARGUMENTS));
         };
-        let mut known = self.source.plans()?;
+        let mut known = self.source.scenarios()?;
         if known.take(name).is_err() {
             if self.protocol.is_some() && split_row(name).1.is_some_and(|named| suite.get(named).is_ok()) {
                 return Err(Failure::usage(format!(
                     "`{name}` already names a protocol: leave out `{protocol}`"
                 )));
             }
-            known.all.extend(plans_beside(&known));
+            known.all.extend(scenarios_beside(&known));
         }
-        let mut plans = chosen_plans(&known, &with_all_paths(&[name.into()], &known))?;
-        if plans.len() > 1 {
+        let mut scenarios = chosen_scenarios(&known, &with_all_paths(&[name.into()], &known))?;
+        if scenarios.len() > 1 {
             let registered = suite.get(protocol)?;
-            let is_taken = |plan: &Plan| job_of(registered, plan, Limits::default()).refusal().is_none();
+            let is_taken =
+                |scenario: &Scenario| job_of(registered, scenario, Limits::default()).refusal().is_none();
             // If the protocol has no workload, the first one gives the reason.
-            if plans.iter().any(is_taken) {
-                plans.retain(is_taken);
+            if scenarios.iter().any(is_taken) {
+                scenarios.retain(is_taken);
             }
         }
-        plans.into_iter().map(|plan| self.job(suite, plan, protocol)).collect()
+        scenarios.into_iter().map(|scenario| self.job(suite, scenario, protocol)).collect()
     }
 
-    fn job(&self, suite: &Suite, mut plan: Plan, protocol: &str) -> Result<Job, Failure> {
-        if plan.work == Work::Path && (self.replicas.is_some() || self.reads.is_some()) {
+    fn job(&self, suite: &Suite, mut scenario: Scenario, protocol: &str) -> Result<Job, Failure> {
+        if scenario.work == Work::Path && (self.replicas.is_some() || self.reads.is_some()) {
             return Err(Failure::usage(format!(
                 "`{}` is a workload with a fixed cluster and load: leave out `--replicas` and `--reads`",
-                plan.name
+                scenario.name
             )));
         }
-        ClusterOverrides { replicas: self.replicas, ..ClusterOverrides::default() }.apply(&mut plan);
-        plan.read_percent = plan.read_percent.map(|own| self.reads.unwrap_or(own));
-        if !is_simulated(&job_of(suite.get(protocol)?, &plan, Limits::default()))
-            && let Some(reason) = single_load_refusal(&plan.work, "a profile in real time")
+        ClusterOverrides { replicas: self.replicas, ..ClusterOverrides::default() }.apply(&mut scenario);
+        scenario.read_percent = scenario.read_percent.map(|own| self.reads.unwrap_or(own));
+        if !is_simulated(&job_of(suite.get(protocol)?, &scenario, Limits::default()))
+            && let Some(reason) = single_load_refusal(&scenario.work, "a profile in real time")
         {
-            return Err(Failure::usage(format!("{}: {reason}", plan.name)));
+            return Err(Failure::usage(format!("{}: {reason}", scenario.name)));
         }
         let suite = settings::applied(
             suite,
@@ -205,7 +213,7 @@ impl MakeProfile {
             &settings::with_reads(&self.settings, self.reads)?,
         )?;
         for one in suite.all() {
-            if let Some(remedy) = advice_if_out_of_process(one, plan.placement.place) {
+            if let Some(remedy) = advice_if_out_of_process(one, scenario.placement.place) {
                 let reason = "a profile samples this process only, and the replicas run in others";
                 return Err(Failure::usage(format!("{}: {reason}: {remedy}", one.name)));
             }
@@ -213,7 +221,7 @@ impl MakeProfile {
                 check_size(&one.protocol.descriptor(), replicas).map_err(SuiteError::from)?;
             }
         }
-        single_job(&suite, with_sweep_size(plan))
+        single_job(&suite, with_sweep_size(scenario))
     }
 
     /// Returns the load to profile: by default a closed loop with the scenario's clients, or an open loop with
@@ -230,7 +238,7 @@ impl MakeProfile {
         match flags.iter().find(|(_, is_given)| *is_given) {
             Some((flag, _)) => Err(Failure::usage(format!(
                 "`{}` runs in virtual time with its own load: leave out `--{flag}`",
-                job.plan.name
+                job.scenario.name
             ))),
             None => Ok(None),
         }
@@ -243,13 +251,13 @@ impl MakeProfile {
                 _ => Err(Failure::usage(format!("`--rate {rate_per_s}` is outside 1 to 10000000"))),
             };
         }
-        if job.protocol.descriptor().order == Order::Set && !matches!(job.plan.work, Work::FixedWork(_)) {
+        if job.protocol.descriptor().order == Order::Set && !matches!(job.scenario.work, Work::FixedWork(_)) {
             return Err(Failure::usage(format!(
                 "{} has no closed loop, because gossip does not guarantee delivery: give a `--rate`",
                 job.name
             )));
         }
-        let clients = self.clients.unwrap_or(job.plan.clients);
+        let clients = self.clients.unwrap_or(job.scenario.clients);
         if (1..=100_000).contains(&clients) {
             Ok(LoadKind::Closed { clients })
         } else {
@@ -260,7 +268,8 @@ impl MakeProfile {
     /// Profiles benchmarks in virtual time, which share the duration. Of several, those that do too little are left out.
     fn profile_simulated(&self, jobs: &[Job], steps: &Steps) -> Result<(), Failure> {
         let growth = self.measure_growth(jobs, steps)?;
-        let is_stopped = |job: &Job| growth.iter().any(|one| one.is_stopped && one.workload == job.plan.name);
+        let is_stopped =
+            |job: &Job| growth.iter().any(|one| one.is_stopped && one.workload == job.scenario.name);
         let mut profiles = Vec::new();
         for job in jobs.iter().filter(|job| !is_stopped(job)).take_while(|_| !interrupt::requested()) {
             let line = steps.begin(&profile_step(job));
@@ -439,7 +448,7 @@ pub fn advice_if_out_of_process(protocol: &Registration, place_of_file: Option<P
     if is_program(&*protocol.protocol) {
         return Some("use a profiler of the program's language, or `perf record -p`, during a `run`".into());
     }
-    if let Some(place) = protocol.place() {
+    if let Some(place) = protocol.place {
         let here = protocol.name.replace(&place.name_of(""), "");
         return Some(format!("profile `{here}`, which runs the same code in this process"));
     }

@@ -4,7 +4,6 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::{FileError, write_atomically};
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_run::run::RunError;
 use consensus_bench_store::Store;
 use flate2::Compression;
@@ -139,8 +138,7 @@ impl ProfileFiles {
 
     /// Finds a profile by a path (of its `profile.json`, its folder or its run's folder), a run's id, or `latest`.
     /// These are tried in that order.
-    pub fn find(reference: &str, store: &impl ToInner<Store>) -> Result<ProfileFiles, ProfileError> {
-        let store = &*store.to_inner();
+    pub fn find(reference: &str, store: &Store) -> Result<ProfileFiles, ProfileError> {
         let path = Path::new(reference);
         let in_run = || store.home.join(reference).join(PROFILE_FOLDER);
         let candidates = [
@@ -169,8 +167,7 @@ impl ProfileFiles {
     }
 
     /// Returns the profiles of all runs, newest first.
-    pub fn all(store: &impl ToInner<Store>) -> impl Iterator<Item = ProfileFiles> {
-        let store = &*store.to_inner();
+    pub fn all(store: &Store) -> impl Iterator<Item = ProfileFiles> {
         let paths = store.files_of_runs(&Path::new(PROFILE_FOLDER).join(ATTRIBUTION_FILE));
         paths.into_iter().filter_map(|path| Some(ProfileFiles { folder: path.parent()?.into() }))
     }

@@ -125,7 +125,7 @@ pub fn watch_load<W: 'static, S: Send + 'static>(
     start: impl FnOnce() -> Result<W, ProfileError> + Send + 'static,
     stop: impl FnOnce(W) -> Result<S, ProfileError> + Send + 'static,
 ) -> Result<WatchedLoad<S>, ProfileError> {
-    match load.kind().unwrap_or(LoadKind::Closed { clients: job.plan.clients }) {
+    match load.kind().unwrap_or(LoadKind::Closed { clients: job.scenario.clients }) {
         LoadKind::Open { rate_per_s } => watch_open_loop(job, rate_per_s, time, folder, start, stop),
         LoadKind::Closed { clients } => watch_closed_loop(job, clients, time, folder, start, stop),
     }
@@ -148,7 +148,7 @@ fn watch_closed_loop<W, S>(
     start: impl FnOnce() -> Result<W, ProfileError>,
     stop: impl FnOnce(W) -> Result<S, ProfileError>,
 ) -> Result<WatchedLoad<S>, ProfileError> {
-    let closed = ClosedStage::launch(job, &job.plan, folder)?;
+    let closed = ClosedStage::start(job, &job.scenario, folder)?;
     require_in_this_process(closed.stage())?;
     closed.round(1, PROBE_COMMANDS, job.limits.start)?;
     let per_s = warm_up(&closed, clients)?;
@@ -205,7 +205,7 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
     start: impl FnOnce() -> Result<W, ProfileError> + Send + 'static,
     stop: impl FnOnce(W) -> Result<S, ProfileError> + Send + 'static,
 ) -> Result<WatchedLoad<S>, ProfileError> {
-    let stage = Stage::launch(job, &job.plan, folder)?;
+    let stage = Stage::start(job, &job.scenario, folder)?;
     require_in_this_process(&stage)?;
     let runtime = stage.runtime().clone();
     let open = OpenLoad::of(job)?;
@@ -238,7 +238,7 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
         let measured = clients.tracker.settle(&clients.pacer, measured);
         Ok((seen.map(|seen| (measured, runtime, seen)), clients.tracker))
     })?;
-    let limits = job.limits.start + job.limits.grace + job.plan.timeout() * 2;
+    let limits = job.limits.start + job.limits.grace + job.scenario.timeout() * 2;
     let (seen, tracker) = load
         .wait(
             2 * (patient(time * MAX_EXTENSION_FACTOR) + MAX_WAIT_FOR_SAMPLES + WARM_UP)
@@ -306,8 +306,8 @@ fn record_from_phase(job: &Job, phase: &PhaseRecord, runtime: Option<RuntimeUse>
     for recorder in phase.windows() {
         spans.include(recorder.requests.counts.answered, recorder.service_total_ns, &recorder.parts);
     }
-    let floors = (job.protocol.descriptor().floors)(job.plan.replicas);
-    let disturbed = disturbances(&phase_metrics(phase, floors, job.plan.seed));
+    let floors = (job.protocol.descriptor().floors)(job.scenario.replicas);
+    let disturbed = disturbances(&phase_metrics(phase, floors, job.scenario.seed));
     record_from_blocks(job, &blocks, &spans, runtime, disturbed)
 }
 
@@ -319,8 +319,8 @@ fn record_from_blocks(
     runtime: Option<RuntimeUse>,
     disturbed: Vec<String>,
 ) -> LoadRecord {
-    let cpu_ns_per_commit = cpu_per_commit(blocks, job.plan.seed);
-    let network = &job.plan.network;
+    let cpu_ns_per_commit = cpu_per_commit(blocks, job.scenario.seed);
+    let network = &job.scenario.network;
     let round_trip_ns = 2.0 * (network.delay_ms + network.jitter_ms / 2.0) * 1e6;
     LoadRecord {
         commits: blocks.iter().map(|block| block.1).sum(),

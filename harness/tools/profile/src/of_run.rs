@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_store::{RunFolder, Store};
 
 use super::allocations::ALLOCATIONS_FILE;
@@ -46,18 +46,18 @@ impl StoredProfiles {
 
     /// Returns at most one profile for each of a run's results. The profile must have the same protocol, scenario,
     /// settings, commit and machine. One that the run has taken is preferred, and otherwise the one nearest in time.
-    pub fn of(&self, run: &Run, folder: &Path) -> Vec<FoundProfile> {
+    pub fn of(&self, run: &RunResults, folder: &Path) -> Vec<FoundProfile> {
         nearest_matches(run, read_profile(folder), &self.0, |found| &found.attribution.profiled)
     }
 }
 
 /// Returns the [profiles of a run](StoredProfiles::of).
-pub fn profiles_of(run: &Run, folder: &Path, store: &Store) -> Vec<FoundProfile> {
+pub fn profiles_of(run: &RunResults, folder: &Path, store: &Store) -> Vec<FoundProfile> {
     StoredProfiles::read(store).of(run, folder)
 }
 
 /// Returns the allocation profiles of a run's results, found in the same way as by `profiles_of`.
-pub fn allocations_of(run: &Run, folder: &Path, store: &Store) -> Vec<FoundAllocations> {
+pub fn allocations_of(run: &RunResults, folder: &Path, store: &Store) -> Vec<FoundAllocations> {
     let stored = read_all(store, read_allocations);
     nearest_matches(run, read_allocations(folder), &stored, |found| &found.sites.profiled)
 }
@@ -74,7 +74,7 @@ fn read_all<F>(store: &Store, found_in: impl Fn(&Path) -> Option<F>) -> Vec<Stor
 
 /// Returns the best match for each row. `own` is the profile in the run's folder, which takes precedence.
 fn nearest_matches<F: Clone>(
-    run: &Run,
+    run: &RunResults,
     own: Option<F>,
     stored: &[Stored<F>],
     profiled: impl Fn(&F) -> &ProfiledWorkload,
@@ -82,7 +82,7 @@ fn nearest_matches<F: Clone>(
     let distance =
         |one: &&Stored<F>| (one.taken_by.as_ref() != Some(&run.run_id), time_between(run, &one.run_folder));
     let mut all = Vec::new();
-    for row in &run.rows {
+    for row in &run.results {
         let matches = |found: &F| matches_result(profiled(found), run, row);
         // Of equally near ones, this is the first in the order of the folders' names, which sort by time.
         let nearest = stored.iter().filter(|one| matches(&one.found)).min_by_key(distance);
@@ -103,7 +103,7 @@ fn read_allocations(run_folder: &Path) -> Option<FoundAllocations> {
 }
 
 /// Returns the time between a run and a folder's creation, or the maximum if the folder's name has no time.
-fn time_between(run: &Run, folder: &Path) -> Duration {
+fn time_between(run: &RunResults, folder: &Path) -> Duration {
     let made = folder.file_name().and_then(|name| RunFolder::started(&name.to_string_lossy()));
     // A results file may hold a time that `SystemTime` cannot represent.
     let started = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(run.started_unix_s));
@@ -112,7 +112,7 @@ fn time_between(run: &Run, folder: &Path) -> Duration {
     })
 }
 
-fn matches_result(profiled: &ProfiledWorkload, run: &Run, row: &Row) -> bool {
+fn matches_result(profiled: &ProfiledWorkload, run: &RunResults, row: &ScenarioResult) -> bool {
     let is_known_commit = profiled.commit.is_some() && run.manifest.commit.is_some();
     let same_code = !is_known_commit || profiled.commit == run.manifest.commit;
     let here = run.manifest.machine.fingerprint.as_str();
@@ -121,9 +121,9 @@ fn matches_result(profiled: &ProfiledWorkload, run: &Run, row: &Row) -> bool {
 }
 
 /// Returns whether the row's protocol and scenario were profiled, with the row's settings.
-pub fn is_profile_of(profiled: &ProfiledWorkload, row: &Row) -> bool {
+pub fn is_profile_of(profiled: &ProfiledWorkload, row: &ScenarioResult) -> bool {
     (&profiled.protocol, &profiled.scenario, &profiled.settings)
-        == (&row.protocol, &row.plan.name, &row.settings)
+        == (&row.protocol, &row.scenario.name, &row.settings)
 }
 
 #[cfg(test)]
@@ -161,7 +161,7 @@ mod tests {
         let mut run = read_results(Path::new(stored)).unwrap();
         run.manifest.commit = Some("a".into());
         run.started_unix_s = 1_795_262_400; // 2026-11-21T12:00:00Z
-        let found = |run: &Run| -> Vec<String> {
+        let found = |run: &RunResults| -> Vec<String> {
             let folder = home.path().join("own");
             let folders = profiles_of(run, &folder, &store).into_iter().map(|found| found.files.folder);
             folders.map(|path| path.strip_prefix(home.path()).unwrap().display().to_string()).collect()
@@ -179,7 +179,7 @@ mod tests {
         // A profile in the run's own folder takes precedence.
         profile(&store, "own", "b", &[]);
         assert_eq!(found(&run), ["own/profile"]);
-        run.rows.retain(|result| result.protocol != "raft-rs");
+        run.results.retain(|result| result.protocol != "raft-rs");
         assert_eq!(found(&run), Vec::<String>::new());
     }
 }

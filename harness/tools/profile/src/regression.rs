@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::plan::Lifespan;
+use consensus_bench_data::scenario::Lifespan;
 use consensus_bench_judge::{Explanation, Pairing, Regression};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::quantity::{count, in_unit};

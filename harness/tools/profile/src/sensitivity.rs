@@ -5,7 +5,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::burn_ns;
 use consensus_bench_run::block::{BlockShape, measure_closed, require_safe};
@@ -47,13 +46,12 @@ impl Sensitivity {
     /// Measures the sensitivity with this many clients, with logs below `folder`. Returns `None` if the system does not
     /// report CPU time, or after Ctrl-C.
     pub fn measure(
-        job: &impl ToInner<Job>,
+        job: &Job,
         clients: usize,
         cpu_ns_per_commit: f64,
         folder: &Path,
     ) -> Result<Option<Sensitivity>, ProfileError> {
-        let job = &*job.to_inner();
-        let closed = ClosedStage::launch(job, &job.plan, folder)?;
+        let closed = ClosedStage::start(job, &job.scenario, folder)?;
         closed.round(1, PROBE_COMMANDS, job.limits.start)?;
         let per_s = warm_up(&closed, clients)?;
         let commands =
@@ -80,7 +78,7 @@ impl Sensitivity {
             ratios.push(LogRatios { cpu, time, p99 });
         }
         require_safe(&closed.check()?)?;
-        Ok(Sensitivity::from_ratios(&ratios, job.plan.seed))
+        Ok(Sensitivity::from_ratios(&ratios, job.scenario.seed))
     }
 
     fn from_ratios(ratios: &[LogRatios], seed: u64) -> Option<Sensitivity> {

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::{Lifespan, Work};
+use consensus_bench_data::scenario::{Lifespan, Work};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::block::require_safe;
 use consensus_bench_run::job::Job;
@@ -43,12 +43,12 @@ pub(crate) struct SampledEvents {
 
 /// Returns whether a job's replicas run in virtual time.
 pub fn is_simulated(job: &Job) -> bool {
-    job.plan.work.is_virtual() || job.has_simulated_life()
+    job.scenario.work.is_virtual() || job.has_simulated_life()
 }
 
 /// Samples a simulated job for about `time`. A long life runs once, however long it takes.
 pub(crate) fn sample(job: &Job, time: Duration) -> Result<(LocatableSamples, LoadRecord), ProfileError> {
-    if let Work::LongLife(span) = job.plan.work {
+    if let Work::LongLife(span) = job.scenario.work {
         return sample_life(job, span);
     }
     let workload = workload_of(job);
@@ -66,13 +66,13 @@ pub(crate) fn sample(job: &Job, time: Duration) -> Result<(LocatableSamples, Loa
 }
 
 fn workload_of(job: &Job) -> Workload {
-    let path = CodePath::named(&job.plan.name).filter(|_| job.plan.work == Work::Path);
-    path.map_or_else(|| Workload::Scenario(job.plan.clone().into()), Workload::Path)
+    let path = CodePath::named(&job.scenario.name).filter(|_| job.scenario.work == Work::Path);
+    path.map_or_else(|| Workload::Scenario(job.scenario.clone().into()), Workload::Path)
 }
 
 /// Samples the allocations and other events of a job. Returns `None` if its work is not for commits.
 pub(crate) fn causes(job: &Job, record: &LoadRecord) -> Option<SampledEvents> {
-    if !job.plan.work.is_virtual() || record.cpu_ns_per_commit.is_none() {
+    if !job.scenario.work.is_virtual() || record.cpu_ns_per_commit.is_none() {
         return None;
     }
     sample_events(&workload_of(job), &protocol_of(job), Duration::from_nanos(TIMED_NS))

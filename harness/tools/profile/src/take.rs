@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::machine;
 use consensus_bench_run::job::Job;
 use consensus_bench_store::git_commit;
@@ -49,7 +48,7 @@ pub fn take_profile(
 /// Profiles a job's own work for about `time`. In real time that is a closed loop with its clients.
 pub fn profile_benchmark(job: &Job, time: Duration, folder: &Path) -> Result<TakenProfile, ProfileError> {
     if !simulated::is_simulated(job) {
-        return take_profile(job, ProfiledLoad::Closed { clients: job.plan.clients }, time, folder);
+        return take_profile(job, ProfiledLoad::Closed { clients: job.scenario.clients }, time, folder);
     }
     let (seen, record) = simulated::sample(job, time)?;
     let events = simulated::causes(job, &record);
@@ -86,7 +85,7 @@ fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSampl
     let authors = EditablePackages::of(&watched.seen.samples.stacks);
     let mut places = FunctionCosts::of(&watched.seen, &authors, watched.measured());
     let WatchedLoad { record, counters, seen, .. } = watched;
-    places.over_floor = over_floor(&job.protocol.descriptor(), job.plan.replicas, &counters);
+    places.over_floor = over_floor(&job.protocol.descriptor(), job.scenario.replicas, &counters);
     let mut attribution =
         attribute(&seen.samples, ProfiledWorkload::of(job, load, &record), record.cpu_ns_per_commit);
     if !record.disturbed.is_empty() {
@@ -114,10 +113,9 @@ impl TakenProfile {
 
 impl ProfiledWorkload {
     /// Describes a load that ran on this machine at the current commit.
-    pub fn of(job: &impl ToInner<Job>, load: ProfiledLoad, record: &LoadRecord) -> ProfiledWorkload {
-        let job = &*job.to_inner();
+    pub fn of(job: &Job, load: ProfiledLoad, record: &LoadRecord) -> ProfiledWorkload {
         ProfiledWorkload {
-            scenario: job.plan.name.clone(),
+            scenario: job.scenario.name.clone(),
             protocol: job.name.clone(),
             settings: job.settings.clone(),
             load,

@@ -6,7 +6,8 @@ use consensus_bench_stats::FEWEST_FOR_MEDIAN;
 use super::{FEWEST_BEYOND, Number, NumberKind, TOO_FEW_SAMPLES};
 use crate::metric;
 use crate::results::declared::{Form, Kind};
-use crate::results::key::{Key, Variant};
+use crate::results::headline::named;
+use crate::results::key::Variant;
 use crate::results::{Class, FaultCycle, FaultResult, Metric};
 
 /// An outage must span at least this many consecutive requests. A shorter gap may just be a client switching replicas.
@@ -24,10 +25,11 @@ const NOT_RECOVERED: &str = "the cluster did not recover before the fault ended"
 const NO_OUTAGE: &str = "gaps between commits are equally long without a fault";
 
 impl FaultResult {
-    /// Returns the metric with this key as a classified number.
-    /// [`Row::number`](crate::row::Row::number) also takes the client's timeout into account.
-    pub fn number(&self, key: &Key) -> Option<Number> {
-        let metric = self.metric(key)?;
+    /// Returns the metric with this name as a classified number.
+    /// [`ScenarioResult::number`](crate::results::ScenarioResult::number) also takes the client's timeout into account.
+    pub fn number(&self, name: impl AsRef<str>) -> Option<Number> {
+        let metric = self.metric(name)?;
+        let key = &metric.key;
         let number = self.classify_median(metric);
         let is_outage = key.quantity().kind == Kind::Outage;
         let ends_with_outage =
@@ -60,9 +62,9 @@ impl FaultResult {
         })
     }
 
-    /// Returns the metric with this key.
-    pub fn metric(&self, key: &Key) -> Option<&Metric> {
-        self.metrics.iter().find(|metric| metric.key == key)
+    /// Returns the metric with this name.
+    pub fn metric(&self, name: impl AsRef<str>) -> Option<&Metric> {
+        named(&self.metrics, name)
     }
 
     /// Returns whether the event is a procedure, which completes on its own instead of being ended by the benchmark.

@@ -4,8 +4,7 @@
 use std::ops::Range;
 
 use crate::metric::{self, Key, Part};
-use crate::results::{FaultCycle, FaultResult, FaultTimeline};
-use crate::row::Row;
+use crate::results::{FaultCycle, FaultResult, FaultTimeline, ScenarioResult};
 
 /// A rate is averaged over the time in which this many requests are due.
 const MIN_REQUESTS_PER_RATE: f64 = 4.0;
@@ -67,7 +66,7 @@ impl FaultResult {
     }
 }
 
-impl Row {
+impl ScenarioResult {
     /// Returns whether `key` is the median outage of an episode, and commits stopped repeatedly during one of its faults.
     pub(super) fn outage_recurs(&self, key: &Key) -> bool {
         let Part::Episode(name) = key.part() else { return false };

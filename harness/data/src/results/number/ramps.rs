@@ -3,8 +3,7 @@
 
 use super::{Number, NumberKind};
 use crate::metric;
-use crate::results::{Interval, Metric, PhaseResult};
-use crate::row::Row;
+use crate::results::{Interval, Metric, PhaseResult, ScenarioResult};
 use crate::scenario::PhaseKind;
 
 /// The generator kept up when it sent this share of an interval's load.
@@ -37,10 +36,10 @@ impl Interval {
     }
 }
 
-impl Row {
+impl ScenarioResult {
     /// Returns the phases that the row's numbers cover.
     pub fn measured_phases(&self) -> impl Iterator<Item = &PhaseResult> + Clone {
-        let kind = self.plan.measured_kind();
+        let kind = self.scenario.measured_kind();
         self.phases.iter().filter(move |phase| Some(phase.phase) == kind)
     }
 
@@ -58,7 +57,7 @@ impl Row {
         // A step that fell behind a lower rate was only held up, because the cluster committed more afterwards.
         let fell_behind = |one: &Interval| {
             one.offered_per_s >= most.metric.value
-                && (one.succeeded as f64) < self.plan.target.success * one.sent as f64
+                && (one.succeeded as f64) < self.scenario.target.success * one.sent as f64
         };
         Some(match intervals.clone().any(fell_behind) {
             true => most,
@@ -68,7 +67,7 @@ impl Row {
 
     /// Returns whether a measured phase is a ramp whose whole load was sent and committed, so that it found no limit.
     pub fn ramp_ended_early(&self) -> bool {
-        self.plan.measured_ramp().is_some()
+        self.scenario.measured_ramp().is_some()
             && self.reached_rate().is_some_and(|reached| reached.reason == Some(RAMP_ENDED))
     }
 

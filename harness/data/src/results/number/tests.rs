@@ -6,8 +6,8 @@ use crate::threshold::{ThresholdOutcome, kept};
 
 const MS: u64 = 1_000_000;
 
-fn row() -> Row {
-    let mut row = files::sample_run().rows.remove(0);
+fn row() -> ScenarioResult {
+    let mut row = files::sample_run().results.remove(0);
     row.disturbed.clear();
     row
 }
@@ -96,13 +96,13 @@ fn row_classifies_fault_metrics_using_their_fault() {
 }
 
 /// Returns a row whose commits stop in these bins of 20 ms. The fault lasts from bin 50 to bin 175.
-fn row_with_gaps(gaps: &[(usize, usize)]) -> Row {
+fn row_with_gaps(gaps: &[(usize, usize)]) -> ScenarioResult {
     let mut commits = vec![20; 250];
     gaps.iter().for_each(|&(from, to)| commits[from..to].fill(0));
     let mut fault = fault(&[310]);
     fault.cycles[0].timeline = Some(FaultTimeline { from_s: -1.0, bin_s: 0.02, commits });
     let metrics = vec![Part::Episode(fault.fault.clone()).listed(&fault.metrics[0])];
-    Row { faults: vec![fault], metrics, ..row() }
+    ScenarioResult { faults: vec![fault], metrics, ..row() }
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn a_percentile_needs_samples_beyond_it() {
 #[test]
 fn a_response_time_at_the_time_out_is_a_lower_bound() {
     let mut row = row();
-    row.plan.timeout_ms = 1_000.0;
+    row.scenario.timeout_ms = 1_000.0;
     row.metrics = vec![Metric::measured(metric::RESPONSE_NS_P50, 1.002e9, Some((1.001e9, 1.003e9)), 3_000)];
     let number = row.number(metric::RESPONSE_NS_P50).unwrap();
     assert_eq!((number.to_string().as_str(), number.interval()), ("≥ 1.00 s", None));
@@ -179,7 +179,7 @@ fn waiting_is_queueing_only_behind_other_requests() {
             ("submission_ns_p50", submission),
         ];
         let metrics = values.map(|(name, value)| Metric::measured(&Key::parse(name), value, None, 1)).into();
-        Row { metrics, ..row() }.with_inferred_fields().queueing()
+        ScenarioResult { metrics, ..row() }.upgraded().queueing()
     };
     assert_eq!(share(1_000.0, 8e6, 6e6).unwrap(), "75 % waiting");
     assert_eq!(share(1_000.0, 8e6, 2e6), None);
@@ -196,7 +196,7 @@ fn a_busy_thread_queues_requests_inside_the_protocol() {
             (counted, 9.0),
         ];
         let metrics = values.map(|(name, value)| Metric::measured(&Key::parse(name), value, None, 1)).into();
-        Row { protocol: protocol.into(), metrics, ..row() }.with_inferred_fields().queueing()
+        ScenarioResult { protocol: protocol.into(), metrics, ..row() }.upgraded().queueing()
     };
     assert_eq!(queueing("pbft", 870e3, "messages_per_commit").unwrap(), "87 % busy");
     assert_eq!(queueing("pbft", 500e3, "messages_per_commit"), None);

@@ -66,8 +66,8 @@ impl Number {
 }
 
 impl ExactCell {
-    /// Returns the metric with this key as a classified number.
-    pub fn number(&self, key: &Key) -> Option<Number> {
-        Some(Number::of(self.metric(key)?).with_success(|key| self.metric(key)))
+    /// Returns the metric with this name as a classified number.
+    pub fn number(&self, name: impl AsRef<str>) -> Option<Number> {
+        Some(Number::of(self.metric(name)?).with_success(|key| self.metric(key)))
     }
 }

@@ -12,22 +12,22 @@ use serde::{Deserialize, Serialize};
 
 pub use features::Features;
 pub use record::{CycleRecord, Demand, EpisodeRecord, Moment, Record, Strike, joined};
-pub use run::{Build, Refused, RowOfRun, Run};
+pub use run::{Build, Refused, RowOfRun, RunResults};
 
-use crate::metric::Key;
-use crate::plan::{Plan, Plans};
+use crate::results::headline::named;
 use crate::results::{
     ClusterConduct, ClusterQuorums, ExactResult, FaultResult, FsyncCalibration, Knob, Metric, Outcome,
     PhaseResult, ResourceUse, Safety, Scalability, ThroughputSummary, TimingUsed,
 };
+use crate::scenario::{Scenario, Scenarios};
 
-/// The outcome of one protocol under one plan.
+/// The result of one protocol in one scenario: one row of a table.
 ///
-/// A row is serialized as an entry of `results` in a results file. The module `stored` writes the rest beside it.
+/// It is serialized as an entry of `results` in a results file, which keeps its events and its last four fields beside it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(remote = "Self")]
-#[schemars(rename = "ScenarioResult", description = "The result of one protocol in one scenario.")]
-pub struct Row {
+#[schemars(description = "The result of one protocol in one scenario.")]
+pub struct ScenarioResult {
     /// Protocol.
     pub protocol: String,
     /// The library that implements the protocol, with its version.
@@ -44,8 +44,7 @@ pub struct Row {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quorums: Vec<ClusterQuorums>,
     /// The complete scenario as it ran.
-    #[serde(rename = "scenario")]
-    pub plan: Plan,
+    pub scenario: Scenario,
     /// Settings that differ from the protocol's defaults.
     pub settings: BTreeMap<String, f64>,
     /// The differences from other rows of its protocol and scenario, each as `NAME=VALUE`: in a run, its values of the
@@ -98,17 +97,17 @@ pub struct Row {
     pub features: Option<Features>,
 }
 
-impl Row {
+impl ScenarioResult {
     /// Returns whether the row is of a user's own scenario in virtual time. Comparisons time such a scenario too.
     pub fn is_own_virtual_work(&self) -> bool {
-        static BUILT_IN: LazyLock<Vec<Plan>> = LazyLock::new(|| {
+        static BUILT_IN: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
             ["quick", "full", "calibrated"]
                 .iter()
-                .flat_map(|name| Plans::of_profile(name))
-                .flat_map(|plans| plans.all)
+                .flat_map(|name| Scenarios::of_profile(name))
+                .flat_map(|scenarios| scenarios.all)
                 .collect()
         });
-        self.plan.work.is_virtual() && BUILT_IN.iter().all(|plan| plan.name != self.plan.name)
+        self.scenario.work.is_virtual() && BUILT_IN.iter().all(|scenario| scenario.name != self.scenario.name)
     }
 
     /// Returns the shortest and the longest election timeout in force. A library may derive its own from the scenario's.
@@ -123,7 +122,7 @@ impl Row {
     /// Returns the row's full name, which includes its variant, the network and the storage.
     pub fn row_name(&self) -> String {
         let variant = self.variant_after(" ");
-        format!("{}{variant} [{}, {}]", self.protocol, self.network_name(), self.plan.storage.name())
+        format!("{}{variant} [{}, {}]", self.protocol, self.network_name(), self.scenario.storage.name())
     }
 
     /// Returns the row's variant as the end of a name, with `separator` before each of its parts.
@@ -133,7 +132,7 @@ impl Row {
 
     /// Returns the name of the transport.
     pub fn network_name(&self) -> &'static str {
-        self.plan.network_name()
+        self.scenario.network_name()
     }
 
     /// Removes all numbers of a run that was unsafe or did not finish. The entries of individual faults remain without
@@ -151,7 +150,7 @@ impl Row {
 
     /// Returns the number of acknowledged commands that were lost or applied twice under faults. Returns `None` if no
     /// fault was injected, or if the number is unknown because [reads missed
-    /// some](Row::reads_missed_writes).
+    /// some](ScenarioResult::reads_missed_writes).
     pub fn commands_lost(&self) -> Option<u64> {
         let given = self.faults.iter().filter(|fault| !fault.cycles.is_empty());
         let lost = given.map(|fault| fault.lost + fault.applied_twice).reduce(|all, one| all + one);
@@ -163,8 +162,9 @@ impl Row {
         self.safety.registers.is_some_and(|registers| registers.violated_keys > 0)
     }
 
-    /// Returns the measured phase's metric with this key.
-    pub fn metric(&self, key: &Key) -> Option<&Metric> {
-        self.metrics.iter().find(|metric| metric.key == key)
+    /// Returns the metric of the measured phases with this name, as it was stored. [`number`](Self::number) also says whether
+    /// it is only a bound.
+    pub fn metric(&self, name: impl AsRef<str>) -> Option<&Metric> {
+        named(&self.metrics, name)
     }
 }

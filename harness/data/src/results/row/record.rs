@@ -1,12 +1,12 @@
 //! The record of a row's episodes: which event affected which replicas and when, and which replicas took part at each
-//! moment. Tolerance, bounds and availability are computed from this record, not from the plan.
+//! moment. Tolerance, bounds and availability are computed from this record, not from the scenario.
 
 use std::ops::Range;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::scenario::plan::Event;
+use crate::scenario::Event;
 
 /// The record of the events that happened to a row's clusters.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

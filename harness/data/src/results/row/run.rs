@@ -3,12 +3,12 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Row;
+use super::ScenarioResult;
 use crate::results::{Analysis, Manifest};
 
 /// One manifest, and a row for every job. It is serialized as a results file.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Run {
+pub struct RunResults {
     /// The [`SCHEMA_VERSION`](crate::results::SCHEMA_VERSION) of the program that wrote the file.
     pub schema_version: u32,
     /// The name of the run's folder. Run ids sort chronologically.
@@ -19,8 +19,8 @@ pub struct Run {
     pub complete: bool,
     /// The information needed to repeat the run.
     pub manifest: Manifest,
-    /// The rows, in the order in which they ran.
-    pub rows: Vec<Row>,
+    /// The results: rows, in the order in which they ran.
+    pub results: Vec<ScenarioResult>,
     /// The comparison of the protocols; none until the run ends.
     pub analysis: Option<Analysis>,
     /// The requested jobs that were refused.
@@ -61,7 +61,7 @@ pub struct Refused {
 #[derive(Clone, Copy)]
 pub struct RowOfRun<'a> {
     /// The run.
-    pub run: &'a Run,
+    pub run: &'a RunResults,
     /// One of its rows.
-    pub row: &'a Row,
+    pub row: &'a ScenarioResult,
 }

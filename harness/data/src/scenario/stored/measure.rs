@@ -6,9 +6,11 @@ use std::borrow::Cow;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::plan::{Clock, Event, EventKind, EventLoad, Work};
 use crate::scenario::measure::{DEFAULT_EXTRA_DELAY_MS, DEFAULT_LOSS, no_more_keys};
-use crate::scenario::{ExactPlan, FaultConfig, FaultKind, FaultPlan, KneeSearch, Sweep, VirtualFaultPlan};
+use crate::scenario::{
+    Clock, Event, EventKind, EventLoad, ExactPlan, FaultConfig, FaultKind, FaultPlan, KneeSearch, Sweep,
+    VirtualFaultPlan, Work,
+};
 
 /// The kind of measurement, which also selects the tables that are shown. Every kind first runs the scenario's phases,
 /// if there are any.

@@ -1,14 +1,15 @@
-//! The series of events and sizes that released versions inferred from a scenario's name or from an empty list.
+//! The series of events and sizes that are inferred from a scenario's name or from an empty list.
 
-use crate::plan::Plan;
-use crate::scenario::plan::{Event, Work, disk_faults, joining_events, member_changes};
-use crate::scenario::{DiskTrouble, FaultConfig, FaultPlan, FaultTarget, Procedure, VirtualFaultPlan};
+use crate::scenario::{
+    DiskTrouble, Event, FaultConfig, FaultPlan, FaultTarget, Procedure, Scenario, VirtualFaultPlan, Work,
+    disk_faults, joining_events, member_changes,
+};
 
 /// Returns a hint that names the series which a scenario implies and shows how to state it explicitly, or `None` if no
 /// series is implied.
-pub(crate) fn implied_series_hint(plan: &Plan) -> Option<String> {
-    let clock = if plan.work.is_virtual() { "virtual_" } else { "" };
-    let (runs, keys) = match plan.implied_series()? {
+pub(crate) fn implied_series_hint(scenario: &Scenario) -> Option<String> {
+    let clock = if scenario.work.is_virtual() { "virtual_" } else { "" };
+    let (runs, keys) = match scenario.implied_series()? {
         Series::Disks => {
             ("lists no faults, so it runs all disk faults".into(), format!("kind = \"{clock}disks\""))
         }
@@ -55,8 +56,8 @@ impl Series {
     }
 }
 
-impl Plan {
-    /// Returns the series that the plan implies, or `None` if it implies none, for example because it lists its own
+impl Scenario {
+    /// Returns the series that the scenario implies, or `None` if it implies none, for example because it lists its own
     /// events.
     pub fn implied_series(&self) -> Option<Series> {
         let name = self.name.to_lowercase();
@@ -83,8 +84,8 @@ impl Plan {
         }
     }
 
-    /// Returns the plan with the work of its implied series, if it has one.
-    pub fn with_implied_work(self) -> Plan {
+    /// Returns the scenario with the work of its implied series, if it has one.
+    pub fn with_implied_work(self) -> Scenario {
         let work = match (self.implied_series(), self.work.event_load().cloned()) {
             (Some(Series::Groups(counts)), _) => Work::Groups { counts },
             (Some(Series::Disks), Some(load)) => Work::apart(load, disk_faults()),
@@ -92,7 +93,7 @@ impl Plan {
             (Some(Series::Joining(sizes)), Some(load)) => Work::apart(load, joining_events(&sizes)),
             _ => return self,
         };
-        Plan { work, ..self }
+        Scenario { work, ..self }
     }
 }
 
@@ -180,13 +181,15 @@ impl VirtualFaultPlan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Plans;
+    use crate::scenario::Scenarios;
 
-    fn scenario(name: &str, kind: &str, replicas: usize) -> Result<Plan, String> {
+    fn scenario(name: &str, kind: &str, replicas: usize) -> Result<Scenario, String> {
         let text = format!(
             "[[scenario]]\nname = '{name}'\nreplicas = {replicas}\nstorage = 'wal'\nmeasure.kind = '{kind}'"
         );
-        Plans::parse("s.toml", &text).map(|mut plans| plans.all.remove(0)).map_err(|error| error.to_string())
+        Scenarios::parse("s.toml", &text)
+            .map(|mut scenarios| scenarios.all.remove(0))
+            .map_err(|error| error.to_string())
     }
 
     #[test]

@@ -8,9 +8,8 @@ use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, best_case_effect, format_duration};
 use crate::findings::tunables::TunableValue;
 use consensus_bench_data::metric::{self, Variant};
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Confidence, Resource, Severity};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Confidence, Resource, ScenarioResult, Severity};
+use consensus_bench_data::scenario::Work;
 
 /// The name of the rule that recommends a linger.
 pub const UNBATCHED: &str = "unbatched-commands";
@@ -101,11 +100,12 @@ fn recommended_limit(knob: &TunableValue, in_flight: f64, payload_bytes: f64) ->
 }
 
 /// Returns the wait that a scenario which measures cost can afford, or `None` for other scenarios.
-fn affordable_linger_ns(row: &Row) -> Option<f64> {
-    (row.plan.work == Work::Resources).then_some(MAX_LINGER_SHARE * row.plan.target.response_p99_ms * 1e6)
+fn affordable_linger_ns(row: &ScenarioResult) -> Option<f64> {
+    (row.scenario.work == Work::Resources)
+        .then_some(MAX_LINGER_SHARE * row.scenario.target.response_p99_ms * 1e6)
 }
 
-pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding> {
+pub(in crate::findings) fn unbatched(facts: &Facts, row: &ScenarioResult) -> Option<Finding> {
     let rate = facts.commits_per_s?;
     let batch = facts.commands_per_proposal.filter(|&batch| batch > 0.0)?;
     let knob = facts.knobs_of(Role::Linger).find(|knob| knob.nanoseconds() == Some(0.0))?;
@@ -141,7 +141,7 @@ pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding
 }
 
 /// Returns whether a finding objects to a linger that [`unbatched`] would recommend.
-pub(in crate::findings) fn is_affordable_linger(found: &Finding, row: &Row) -> bool {
+pub(in crate::findings) fn is_affordable_linger(found: &Finding, row: &ScenarioResult) -> bool {
     let response = found.evidence.first().filter(|_| found.rule == "linger-too-long");
     response.zip(affordable_linger_ns(row)).is_some_and(|(response, most)| response.value <= most)
 }

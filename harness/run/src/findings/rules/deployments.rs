@@ -4,9 +4,9 @@
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, best_case_effect};
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::FULL_SHARE;
-use consensus_bench_data::results::{Cell, Change, Confidence, ExactCell, RateLimit, Resource, Severity};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{
+    Cell, Change, Confidence, ExactCell, FULL_SHARE, RateLimit, Resource, ScenarioResult, Severity,
+};
 
 /// The names of the rules for a full network card, core and disk.
 pub const DEPLOYMENT_RULES: [&str; 3] = [CARD_BOUND, CORE_BOUND, DISK_BOUND];
@@ -21,8 +21,8 @@ const SMALL_CLUSTER: usize = 4;
 const MIN_PEER_SHARE: f64 = 0.5;
 
 /// Finds the full card, core or disk that limits the rate of the cell which `facts` describe.
-pub(in crate::findings) fn full_machine(facts: &Facts, row: &Row) -> Option<Finding> {
-    row.plan.deployment.as_ref()?;
+pub(in crate::findings) fn full_machine(facts: &Facts, row: &ScenarioResult) -> Option<Finding> {
+    row.scenario.deployment.as_ref()?;
     let cell = row.exact.as_ref()?.cells.iter().find(|cell| facts.cell == Some(Cell::of(cell)))?;
     let limit = RateLimit::of_cell(cell)?;
     let (key, direction) = match limit {

@@ -4,16 +4,14 @@ use crate::findings::facts::Facts;
 use crate::findings::faults::{LeaderFault, episode_metric, leader_faults, measured_episodes};
 use crate::findings::finding::{Finding, format_duration};
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::{Event, EventKind};
-use consensus_bench_data::results::{Confidence, FaultResult, Resource, Severity};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::DiskTrouble;
+use consensus_bench_data::results::{Confidence, FaultResult, Resource, ScenarioResult, Severity};
+use consensus_bench_data::scenario::{DiskTrouble, Event, EventKind};
 
 /// An outage of at least this share of the fault's duration counts as lasting throughout the fault.
 const FULL_OUTAGE_SHARE: f64 = 0.9;
 
 /// Finds a leader that remains leader while its disk stalls, which causes an outage.
-pub(in crate::findings) fn stalled_leader(row: &Row) -> Option<Finding> {
+pub(in crate::findings) fn stalled_leader(row: &ScenarioResult) -> Option<Finding> {
     leader_faults(row, EventKind::Disk(DiskTrouble::Stall)).iter().find_map(stall_without_failover)
 }
 
@@ -39,7 +37,7 @@ fn stall_without_failover(stall: &LeaderFault) -> Option<Finding> {
 }
 
 /// Finds a replica that keeps running after a failed flush but no longer takes part.
-pub(in crate::findings) fn idle_after_failure(row: &Row) -> Option<Finding> {
+pub(in crate::findings) fn idle_after_failure(row: &ScenarioResult) -> Option<Finding> {
     let fails =
         |event: &Event| matches!(event.disk_trouble(), Some(DiskTrouble::FailOnce | DiskTrouble::Fail));
     let mut failing = measured_episodes(row).filter(|(episode, _)| episode.events.iter().any(fails));
@@ -74,11 +72,12 @@ mod tests {
     use super::*;
 
     use consensus_bench_data::metric::Key;
-    use consensus_bench_data::results::{FaultCycle, FaultTimeline, Metric};
-    use consensus_bench_data::row::{CycleRecord, EpisodeRecord, Strike};
+    use consensus_bench_data::results::{
+        CycleRecord, EpisodeRecord, FaultCycle, FaultTimeline, Metric, Strike,
+    };
 
     /// Returns a row with one fault, in the scenario's list named `list`.
-    fn with(list: &str, kind: &str, target: &str, metrics: &[(&str, f64)]) -> Row {
+    fn with(list: &str, kind: &str, target: &str, metrics: &[(&str, f64)]) -> ScenarioResult {
         let mut row = row_with_measure(&format!("{list} = [{{ kind = '{kind}', target = '{target}' }}]"));
         let cycle = FaultCycle {
             replicas: vec![0],
@@ -101,7 +100,7 @@ mod tests {
             .iter()
             .map(|&(name, value)| Metric::measured(&Key::parse(name), value, None, 1))
             .collect();
-        let empty = FaultResult::empty(row.plan.episodes().remove(0).name, true);
+        let empty = FaultResult::empty(row.scenario.episodes().remove(0).name, true);
         row.faults = vec![FaultResult { metrics, cycles: vec![cycle], ..empty }];
         row
     }
@@ -127,7 +126,7 @@ mod tests {
                 "event = [{{ kind = 'pause', target = 'follower', at_s = {pause_s}, for_s = 1 }}, \
                  {{ kind = 'disk_stall', replica = 'leader', at_s = 3, for_s = 2 }}]"
             ));
-            let episode = row.plan.episodes().remove(0);
+            let episode = row.scenario.episodes().remove(0);
             let strike = |&event: &Event| {
                 let span = episode.span_ns(&event);
                 let hit_leader = event.target.is_none();

@@ -5,8 +5,7 @@ use consensus_bench_load::quantity::{count, in_unit};
 use super::super::facts::Facts;
 use super::super::finding::Finding;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Change, Confidence, Resource, Severity};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Change, Confidence, Resource, ScenarioResult, Severity};
 use consensus_bench_data::scenario::StorageConfig;
 
 /// The name of the rules about a long life, and of their page.
@@ -17,11 +16,11 @@ const MAX_PAUSE_SHARE: f64 = 0.1;
 const AGEING_THRESHOLD: f64 = 1.5;
 
 /// Returns the long-life findings of a row. Rows of other work have none.
-pub(in crate::findings) fn long_life(row: &Row) -> impl Iterator<Item = Finding> {
+pub(in crate::findings) fn long_life(row: &ScenarioResult) -> impl Iterator<Item = Finding> {
     [long_pause(row), ageing(row), memory_growth(row)].into_iter().flatten()
 }
 
-fn metric_value(row: &Row, key: &Key) -> Option<f64> {
+fn metric_value(row: &ScenarioResult, key: &Key) -> Option<f64> {
     Some(row.metric(key)?.value)
 }
 
@@ -29,15 +28,15 @@ fn facts() -> Facts {
     Facts { source: "the long-life run".into(), ..Facts::default() }
 }
 
-fn long_pause(row: &Row) -> Option<Finding> {
-    let target_ns = row.plan.target.response_p99_ms * 1e6;
+fn long_pause(row: &ScenarioResult) -> Option<Finding> {
+    let target_ns = row.scenario.target.response_p99_ms * 1e6;
     let limit_ns = MAX_PAUSE_SHARE * target_ns;
     let pause_ns = metric_value(row, metric::LONGEST_PAUSE_NS).filter(|&pause_ns| pause_ns > limit_ns)?;
     let place = count(metric_value(row, metric::LONGEST_PAUSE_AFTER_COMMANDS)?);
     let reason = format!("it pauses for {} after {place} commands", in_unit(pause_ns, "ns"));
     let severity = if pause_ns > target_ns { Severity::High } else { Severity::Medium };
     // A cluster with a log on disk that pauses outside its own functions waits for the disk.
-    let waits_for_disk = row.plan.storage == StorageConfig::Wal && row.record.paused_in.is_none();
+    let waits_for_disk = row.scenario.storage == StorageConfig::Wal && row.record.paused_in.is_none();
     let resource = if waits_for_disk { Resource::Fsync } else { Resource::ClusterThread };
     let found = Finding::new(LONG_LIFE, resource, severity, reason)
         .impact(pause_ns / target_ns)
@@ -47,7 +46,7 @@ fn long_pause(row: &Row) -> Option<Finding> {
     Some(Finding { change: row.record.paused_in.clone().map(change), ..found })
 }
 
-fn ageing(row: &Row) -> Option<Finding> {
+fn ageing(row: &ScenarioResult) -> Option<Finding> {
     let factor = metric_value(row, metric::AGEING_FACTOR).filter(|&factor| factor >= AGEING_THRESHOLD)?;
     let reason = format!(
         "a commit costs {factor:.1} times as much after {} commands",
@@ -57,7 +56,7 @@ fn ageing(row: &Row) -> Option<Finding> {
     Some(found.seen(&facts(), metric::AGEING_FACTOR.name(), factor, Some(AGEING_THRESHOLD), "1"))
 }
 
-fn memory_growth(row: &Row) -> Option<Finding> {
+fn memory_growth(row: &ScenarioResult) -> Option<Finding> {
     let bytes = metric_value(row, metric::UNSETTLED_BYTES_PER_COMMIT)?;
     let each = in_unit(bytes, "bytes");
     let commands = count(metric_value(row, metric::LIFE_COMMANDS)?);

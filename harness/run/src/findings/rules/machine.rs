@@ -4,8 +4,7 @@
 use crate::findings::facts::Facts;
 use crate::findings::finding::Finding;
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{Confidence, Resource, Severity};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Confidence, Resource, ScenarioResult, Severity};
 use consensus_bench_data::threshold::{RUN_DELAY_AT_MOST, describe_run_delay};
 
 const RULE: &str = "resource-constraint";
@@ -38,7 +37,7 @@ pub(super) fn cluster_thread_busy(facts: &Facts) -> Option<Finding> {
 
 /// Finds that the CPU quota of the run's container or service was exhausted. It reads the result itself, because the
 /// facts do not include the quota.
-pub(in crate::findings) fn quota_exhausted(result: &Row) -> Option<Finding> {
+pub(in crate::findings) fn quota_exhausted(result: &ScenarioResult) -> Option<Finding> {
     let share = result.throttled_share()?;
     let reason = format!(
         "the CPU quota was used up in {:.0} % of its periods, and all threads waited for the next one",

@@ -5,11 +5,10 @@ use protocol_core::{Order, Role};
 use super::*;
 use crate::findings::tunables::TunableValue;
 use consensus_bench_data::files::sample_run;
-use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{
-    Change, ClusterConduct, Evidence, ReplicaConduct, Resource, Severity, TimingUsed,
+    Change, ClusterConduct, Evidence, ReplicaConduct, Resource, ScenarioResult, Severity, TimingUsed,
 };
-use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{Scenario, Scenarios, Work};
 
 fn knob(name: &str, role: Role, value: f64, default: f64) -> TunableValue {
     TunableValue { name: name.into(), role, value, default, range: (0.0, 1e9) }
@@ -507,7 +506,7 @@ fn symptoms_are_seen_and_nothing_is_recommended_for_them() {
 #[test]
 fn linger_is_recommended_and_tolerated_only_in_cost_scenarios() {
     let row = row_with_measure("event = [{ kind = 'crash', target = 'leader', at_s = 0.5 }]");
-    let doing = |work| Row { plan: Plan { work, ..row.plan.clone() }, ..row.clone() };
+    let doing = |work| ScenarioResult { scenario: Scenario { work, ..row.scenario.clone() }, ..row.clone() };
     let of_cost = doing(Work::Resources);
     let of_latency = doing(Work::Latency);
     let at = |rate: f64, batch: f64| {
@@ -530,9 +529,12 @@ fn linger_is_recommended_and_tolerated_only_in_cost_scenarios() {
 }
 
 /// Returns the sample's first row with a virtual-time scenario that has these keys in its `measure`.
-pub(super) fn row_with_measure(keys: &str) -> Row {
+pub(super) fn row_with_measure(keys: &str) -> ScenarioResult {
     let text = format!(
         "[[scenario]]\nname = 's'\nstorage = 'wal'\n[scenario.measure]\nkind = 'virtual_fault_tolerance'\n{keys}"
     );
-    Row { plan: Plans::parse("s.toml", &text).unwrap().all.remove(0), ..sample_run().rows.remove(0) }
+    ScenarioResult {
+        scenario: Scenarios::parse("s.toml", &text).unwrap().all.remove(0),
+        ..sample_run().results.remove(0)
+    }
 }

@@ -47,10 +47,10 @@ impl Speed {
     fn measure(job: &Job) -> Result<Speed, RunError> {
         let descriptor = job.protocol.descriptor();
         let replicas = descriptor.size_for(3);
-        let spec = simulation_spec(job, "lan", replicas, job.plan.seed)?;
+        let spec = simulation_spec(job, "lan", replicas, job.scenario.seed)?;
         // Beyond a round's bytes, the time of a commit grows in proportion to its payload.
-        let payload_bytes = job.plan.payload_bytes.min(BYTES_PER_ROUND);
-        let scale = (job.plan.payload_bytes as f64 / BYTES_PER_ROUND as f64).max(1.0);
+        let payload_bytes = job.scenario.payload_bytes.min(BYTES_PER_ROUND);
+        let scale = (job.scenario.payload_bytes as f64 / BYTES_PER_ROUND as f64).max(1.0);
         let at_once = MANY_CLIENTS.min(BYTES_PER_ROUND / payload_bytes.max(1));
         let mut clients = VirtualClients::start(&*job.protocol, &spec, payload_bytes)?;
         // The election is not timed.

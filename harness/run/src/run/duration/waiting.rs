@@ -33,22 +33,22 @@ pub(super) struct Waiting {
 impl Waiting {
     /// Estimates the waiting of this many clients, if a flush takes `flush_s`.
     pub(super) fn of(job: &Job, clients: usize, flush_s: f64) -> Waiting {
-        let fitting = MAX_BYTES_IN_FLIGHT / job.plan.payload_bytes.max(1);
+        let fitting = MAX_BYTES_IN_FLIGHT / job.scenario.payload_bytes.max(1);
         let simulated = clients.min(MAX_CLIENTS).min(fitting).max(1);
         let response_s = pilot::least_response_s(job) + FLUSHES_PER_COMMIT * flush_s;
         let found = pilot::run(job, TIME_LIMIT, || Waiting::simulate(job, simulated, flush_s));
         let found = found.unwrap_or(Waiting { start_s: response_s, commit_s: response_s / simulated as f64 });
         let commit_s = found.commit_s * simulated as f64 / clients.max(1) as f64;
-        Waiting { commit_s: commit_s.max(pilot::transfer_s(&job.plan)), ..found }
+        Waiting { commit_s: commit_s.max(pilot::transfer_s(&job.scenario)), ..found }
     }
 
     fn simulate(job: &Job, at_once: usize, flush_s: f64) -> Result<Waiting, RunError> {
-        let mut spec = job.twin_spec(&job.plan, job.plan.seed)?;
+        let mut spec = job.twin_spec(&job.scenario, job.scenario.seed)?;
         spec.costs.fsync_ns = flush_s * 1e9;
-        let mut clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
+        let mut clients = VirtualClients::start(&*job.protocol, &spec, job.scenario.payload_bytes)?;
         pilot::commit(&mut clients, 1)?;
         let started = clients.now();
-        let timeout = job.plan.timeout();
+        let timeout = job.scenario.timeout();
         (0..at_once).for_each(|_| clients.send(started, started + timeout));
         let mut ended = 0;
         while ended < ROUNDS * at_once {

@@ -3,9 +3,8 @@
 
 use std::ops::Range;
 
-use consensus_bench_data::plan::EventKind;
-use consensus_bench_data::row::{CycleRecord, Demand, Strike};
-use consensus_bench_data::scenario::DiskTrouble;
+use consensus_bench_data::results::{CycleRecord, Demand, Strike};
+use consensus_bench_data::scenario::{DiskTrouble, EventKind};
 use consensus_bench_load::ledger::RequestEnd;
 
 /// The share of a fault that an outage must cover for the cluster to count as stopped throughout. It is below 1 because
@@ -74,8 +73,8 @@ fn severity(strike: &Strike) -> u8 {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Event;
-    use consensus_bench_data::row::Moment;
+    use consensus_bench_data::results::Moment;
+    use consensus_bench_data::scenario::Event;
 
     use super::*;
 

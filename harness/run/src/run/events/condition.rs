@@ -1,6 +1,6 @@
 //! The combined faults of one replica, and the actions that move a replica from one such condition to another.
 
-use consensus_bench_data::plan::Event;
+use consensus_bench_data::scenario::Event;
 use protocol_core::{Action, Behaviour, DiskFault, Fault, ReplicaId};
 
 /// The combined effect of faults on one replica, excluding its links.
@@ -78,7 +78,7 @@ impl ReplicaCondition {
 mod tests {
     use std::time::Duration;
 
-    use consensus_bench_data::plan::EventKind;
+    use consensus_bench_data::scenario::EventKind;
 
     use super::*;
 

@@ -6,9 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Episode, nanos};
-use consensus_bench_data::results::Safety;
-use consensus_bench_data::row::{CycleRecord, Demand, Strike, joined};
+use consensus_bench_data::results::{CycleRecord, Demand, Safety, Strike, joined};
+use consensus_bench_data::scenario::{Episode, nanos};
 use protocol_core::{Fault, Observation, ReplicaId, Timing};
 
 use super::super::RunError;

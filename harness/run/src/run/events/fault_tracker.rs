@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Event, EventKind, ExclusiveFault};
+use consensus_bench_data::scenario::{Event, EventKind, ExclusiveFault};
 use protocol_core::{Action, DiskSeen, Fault, Observation, ReplicaId};
 
 use super::super::RunError;

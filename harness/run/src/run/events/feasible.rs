@@ -1,7 +1,6 @@
 //! Detects faults that cannot be injected as written into a protocol's clusters.
 
-use consensus_bench_data::plan::{Episode, Event, ExclusiveFault};
-use consensus_bench_data::scenario::{FaultTarget, Procedure};
+use consensus_bench_data::scenario::{Episode, Event, ExclusiveFault, FaultTarget, Procedure};
 
 use super::tolerance::Tolerance;
 

@@ -3,9 +3,8 @@
 use std::ops::Range;
 
 use consensus_bench_data::metric::{self, Kind};
-use consensus_bench_data::plan::{Clock, EventKind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
-use consensus_bench_data::scenario::FaultKind;
+use consensus_bench_data::scenario::{Clock, EventKind, FaultKind};
 use consensus_bench_load::ledger::{RequestEnd, Tally};
 use consensus_bench_load::load::Trace;
 use protocol_core::{Counters, Traffic};

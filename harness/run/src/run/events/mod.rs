@@ -28,9 +28,10 @@ mod virtual_time;
 use std::path::Path;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::{Clock, Episode};
-use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, Safety};
-use consensus_bench_data::row::{EpisodeRecord, Record, Row};
+use consensus_bench_data::results::{
+    EpisodeRecord, ExactResult, FaultResult, Outcome, Record, Safety, ScenarioResult,
+};
+use consensus_bench_data::scenario::{Clock, Episode};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::Order;
@@ -90,7 +91,7 @@ pub(super) fn run(
     episodes: &[Episode],
     folder: &Path,
     progress: &Progress,
-    result: &mut Row,
+    result: &mut ScenarioResult,
     record: &mut Record,
 ) -> Result<(), RunError> {
     let mut failures = Failures::default();
@@ -155,7 +156,7 @@ pub(super) fn run(
     Ok(())
 }
 
-fn conclude(mut failure: Option<String>, row: &mut Row) {
+fn conclude(mut failure: Option<String>, row: &mut ScenarioResult) {
     row.metrics = fault_metrics_of_scenario(&row.faults);
     let has = |quantity| row.metrics.iter().any(|metric| metric.key.is(quantity));
     if row.exact.is_none() && has(metric::SNAPSHOT_BYTES_SENT) && !has(metric::LEADER_CPU_NS) {
@@ -179,7 +180,7 @@ pub(super) fn clusters_at_once(job: &Job) -> usize {
     const GOSSIP_CLUSTERS: usize = 3;
     let may_wait = job.protocol.descriptor().order == Order::Set
         && job.is_in_this_process()
-        && job.plan.network.base_port.is_none();
+        && job.scenario.network.base_port.is_none();
     if may_wait { GOSSIP_CLUSTERS } else { 1 }
 }
 
@@ -190,7 +191,7 @@ struct EpisodeRun<'a> {
     folder: &'a Path,
     progress: &'a Progress,
     found: &'a mut FaultResult,
-    result: &'a mut Row,
+    result: &'a mut ScenarioResult,
     evaluated: EvaluatedCycles,
     is_safe: bool,
 }
@@ -205,12 +206,12 @@ impl EpisodeRun<'_> {
         let (bandwidth, costs) = match &episode.load.clock {
             Clock::Real => {
                 self.in_real_time()?;
-                (job.plan.network.bandwidth_bytes_per_s, Vec::new())
+                (job.scenario.network.bandwidth_bytes_per_s, Vec::new())
             }
             Clock::Virtual { topology, clients } => {
                 let mut simulated = SimulatedEpisode::new(job, tolerance, topology, *clients)?;
                 for index in 0..episode.repeats {
-                    let seed = job.plan.seed.wrapping_add(index as u64);
+                    let seed = job.scenario.seed.wrapping_add(index as u64);
                     self.progress.step(&format!("{}, seed {seed}", episode.name));
                     let evaluated =
                         self.check(simulated.run(index, true).map_err(|error| error.with_seed(seed))?);
@@ -223,7 +224,7 @@ impl EpisodeRun<'_> {
         };
         if self.is_safe {
             self.evaluated.check_health()?;
-            self.found.metrics = self.evaluated.metrics(tolerance, job.plan.seed, bandwidth);
+            self.found.metrics = self.evaluated.metrics(tolerance, job.scenario.seed, bandwidth);
             self.found.metrics.extend(costs);
         }
         Ok(())

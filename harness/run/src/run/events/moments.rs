@@ -1,9 +1,8 @@
 //! Derives the cluster's state at each moment from the events as they ran, and the behaviour that the protocol's
 //! guarantee demands at that moment.
 
-use consensus_bench_data::plan::EventKind;
-use consensus_bench_data::row::{Demand, Moment, Strike};
-use consensus_bench_data::scenario::{DiskTrouble, FaultKind, FaultTarget};
+use consensus_bench_data::results::{Demand, Moment, Strike};
+use consensus_bench_data::scenario::{DiskTrouble, EventKind, FaultKind, FaultTarget};
 use protocol_core::{Members, ReplicaId};
 
 use super::reach::SeveredLinks;
@@ -127,7 +126,7 @@ fn removes_ability(tolerance: &Tolerance, strike: &Strike, ability: Ability) -> 
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Episode;
+    use consensus_bench_data::scenario::Episode;
     use protocol_core::Quorums;
 
     use super::super::tolerance::tests::{

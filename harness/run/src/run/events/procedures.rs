@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::plan::Event;
-use consensus_bench_data::scenario::Procedure;
+use consensus_bench_data::scenario::{Event, Procedure};
 use protocol_core::{Change, ChangeError, Fault, Observation, Protocol, ReplicaId, Standing};
 
 use super::super::RunError;
@@ -64,10 +63,10 @@ impl Timeline<'_> {
     /// Takes down the replicas that will join, return or be replaced, and gives the others their state.
     pub(super) fn prepare_procedures(&mut self) -> Result<Vec<PreparedProcedure>, EventError> {
         let episode = self.tolerance.episode;
-        let plan = |&event: &Event| {
+        let scenario = |&event: &Event| {
             Some(PreparedProcedure { event, procedure: event.procedure()?, away: None, dead: None })
         };
-        let mut planned: Vec<PreparedProcedure> = episode.events.iter().filter_map(plan).collect();
+        let mut planned: Vec<PreparedProcedure> = episode.events.iter().filter_map(scenario).collect();
         if !planned.is_empty() {
             self.catch_up()?;
         }

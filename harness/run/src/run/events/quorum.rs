@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus_bench_data::plan::ExclusiveFault;
-use consensus_bench_data::row::Demand;
+use consensus_bench_data::results::Demand;
+use consensus_bench_data::scenario::ExclusiveFault;
 use consensus_bench_load::load::SentRequest;
 use consensus_bench_load::quantity::{counted, in_unit};
 use protocol_core::ReplicaId;

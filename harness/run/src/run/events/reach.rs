@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::row::Strike;
+use consensus_bench_data::results::Strike;
 use protocol_core::{Fault, Members, ReplicaId};
 
 /// The directed links that pass no messages.

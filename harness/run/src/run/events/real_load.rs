@@ -43,7 +43,7 @@ pub(super) fn under_load<T>(
     let acted = interrupt::receive(&has_started, patience, Duration::ZERO)
         .map(|(epoch, tracker)| act(epoch, tracker));
     over.store(true, Relaxed);
-    let load = EndingLoad { load, limit: job.plan.timeout() * 2 + patience };
+    let load = EndingLoad { load, limit: job.scenario.timeout() * 2 + patience };
     let Ok(acted) = acted else {
         // If the load failed before it started, its own error gives the reason.
         load.wait(stage)?;

@@ -7,9 +7,8 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::files::{file_name, write_atomically};
-use consensus_bench_data::plan::{Episode, Plan};
 use consensus_bench_data::results::{FsyncCalibration, Safety, allows_loss, is_only_loss};
-use consensus_bench_data::scenario::DiskTrouble;
+use consensus_bench_data::scenario::{DiskTrouble, Episode, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::ledger::RequestEnd;
 use consensus_bench_load::load::RequestTracker;
@@ -81,7 +80,7 @@ pub(super) fn run(
     fsync: &mut Option<FsyncCalibration>,
 ) -> Result<CycledCluster, EventError> {
     let episode = tolerance.episode;
-    let bandwidth = job.plan.network.bandwidth_bytes_per_s;
+    let bandwidth = job.scenario.network.bandwidth_bytes_per_s;
     let is_server = is_server(&*job.protocol);
     let config = WatchConfig {
         poll_interval: Duration::from_millis(2),
@@ -97,15 +96,15 @@ pub(super) fn run(
     let limits = episode.state_bytes().map_or(job.limits, |bytes| {
         job.limits.for_start_of(config.limit + state_transfer_time(Some(bytes), bandwidth))
     });
-    let plan = Plan { replicas: episode.replicas(), ..job.plan.clone() };
-    let timing = job.launch_spec(&plan, folder)?.timing;
-    let offset = |index: usize| fault_offset(episode, timing, job.plan.seed.wrapping_add(index as u64));
+    let scenario = Scenario { replicas: episode.replicas(), ..job.scenario.clone() };
+    let timing = job.launch_spec(&scenario, folder)?.timing;
+    let offset = |index: usize| fault_offset(episode, timing, job.scenario.seed.wrapping_add(index as u64));
     let specs: Vec<_> =
         cycles.clone().map(|index| CycleSpec { index, offset: offset(index), bandwidth }).collect();
     // Clusters with the same seed would draw the same election timeouts.
-    let seed = job.plan.seed.wrapping_add(cycles.start as u64);
-    let job = &Job { limits, plan: Plan { seed, ..job.plan.clone() }, ..job.clone() };
-    let stage = Stage::start(job, &Plan { seed, ..plan }, folder)?;
+    let seed = job.scenario.seed.wrapping_add(cycles.start as u64);
+    let job = &Job { limits, scenario: Scenario { seed, ..job.scenario.clone() }, ..job.clone() };
+    let stage = Stage::start(job, &Scenario { seed, ..scenario }, folder)?;
     *fsync = stage.fsync();
     let states = StateHistory::default();
     let planned_s = specs.iter().map(|spec| episode.cycle_s() + spec.offset.as_secs_f64()).sum();
@@ -173,7 +172,7 @@ pub(super) fn finish(
 
 /// Returns whether the episode has link faults that a server's nodes could evade by talking past the proxy.
 fn needs_test_cut(job: &Job, episode: &Episode) -> bool {
-    let is_here = job.plan.placement.hosts.is_none() && job.protocol.descriptor().order != Order::Set;
+    let is_here = job.scenario.placement.hosts.is_none() && job.protocol.descriptor().order != Order::Set;
     is_server(&*job.protocol)
         && is_here
         && episode.faults().any(|event| {
@@ -311,7 +310,7 @@ pub(super) fn write_failover(
     let trace =
         Failover { title: format!("{}: {name}", job.name), marks, succession, cycle, states, requests }
             .trace();
-    let path = folder.join(file_name(&format!("{}.{}.{name}.trace", job.plan.name, job.name), "json"));
+    let path = folder.join(file_name(&format!("{}.{}.{name}.trace", job.scenario.name, job.name), "json"));
     write_atomically(&path, trace.to_string().as_bytes()).map_err(failed)
 }
 

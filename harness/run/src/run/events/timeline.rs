@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Event, ExclusiveFault};
+use consensus_bench_data::scenario::{Event, ExclusiveFault};
 use protocol_core::{Action, Fault, Members, Observation, ReplicaId};
 
 use super::super::RunError;

@@ -1,8 +1,7 @@
 //! Applies a protocol's guarantee to an episode: which replicas the events affect, whether the cluster must keep
 //! serving, and whether the episode is meaningful for the protocol.
 
-use consensus_bench_data::plan::{Clock, Episode, Event, EventKind};
-use consensus_bench_data::scenario::{FaultKind, FaultTarget};
+use consensus_bench_data::scenario::{Clock, Episode, Event, EventKind, FaultKind, FaultTarget};
 use protocol_core::{Descriptor, FaultModel, Order, Quorums, Settings};
 
 use crate::reading::{is_read_only, writes_nothing};
@@ -147,7 +146,7 @@ impl<'a> Tolerance<'a> {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
     use protocol_core::{Family, LaunchError, Operation};
 
     use super::*;
@@ -156,8 +155,8 @@ pub(super) mod tests {
         let text = format!(
             "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = {{ kind = 'fault_tolerance', {list} = [{events}] }}"
         );
-        let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
-        plan.episodes().remove(0)
+        let scenario = Scenarios::parse("s.toml", &text).unwrap().all.remove(0);
+        scenario.episodes().remove(0)
     }
 
     pub(in super::super) type QuorumsFn = fn(usize, &Settings) -> Result<Quorums, LaunchError>;

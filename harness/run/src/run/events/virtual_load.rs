@@ -1,8 +1,8 @@
 //! An open loop in virtual time. Several clients each send at fixed intervals regardless of the answers, and the end of
 //! every request is recorded.
 
-use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Safety;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::ledger::RequestEnd;
 use consensus_bench_load::load::{SentRequest, Trace};
 use protocol_core::{Protocol, SimulationSpec, SubmitError, Time};
@@ -31,19 +31,19 @@ impl VirtualLoad {
     pub(super) fn start(
         protocol: &dyn Protocol,
         spec: &SimulationSpec,
-        plan: &Plan,
+        scenario: &Scenario,
         clients: usize,
         rate_per_s: f64,
         random: &mut impl Rng,
     ) -> Result<Self, RunError> {
         let period_ns = ((clients as f64 / rate_per_s * SECOND_NS as f64).round() as u64).max(1);
-        let mut virtual_clients = VirtualClients::start(protocol, spec, plan.payload_bytes)?;
+        let mut virtual_clients = VirtualClients::start(protocol, spec, scenario.payload_bytes)?;
         virtual_clients.simulation.record_routes();
         Ok(VirtualLoad {
             clients: virtual_clients,
             next_ns: (0..clients).map(|_| random.random_range(0..period_ns)).collect(),
             period_ns,
-            timeout_ns: plan.timeout().as_nanos() as u64,
+            timeout_ns: scenario.timeout().as_nanos() as u64,
             sent: Vec::new(),
             journal: Journal::new(spec.replicas, false),
             acknowledged: 0,

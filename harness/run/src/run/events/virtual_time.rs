@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Episode;
 use consensus_bench_data::results::{Metric, Safety};
+use consensus_bench_data::scenario::Episode;
 use protocol_core::{
     Action, AppliedLog, Change, ChangeError, DiskSeen, MessageKind, Observation, ReplicaId, SimulationSpec,
     Standing, Traffic,
@@ -65,7 +65,7 @@ impl<'a> SimulatedEpisode<'a> {
         clients: usize,
     ) -> Result<Self, RunError> {
         let episode = tolerance.episode;
-        let mut spec = spec(job, topology, episode.replicas(), job.plan.seed)?;
+        let mut spec = spec(job, topology, episode.replicas(), job.scenario.seed)?;
         let mut rates = Vec::new();
         for (from, links) in spec.links.iter_mut().enumerate().filter(|_| episode.state_bytes().is_some()) {
             for (to, link) in links.iter_mut().enumerate() {
@@ -101,7 +101,7 @@ impl<'a> SimulatedEpisode<'a> {
         let offset = fault_offset(episode, spec.timing, seed);
         let rate_per_s = episode.load.rate_per_s;
         let mut load =
-            VirtualLoad::start(&*job.protocol, &spec, &job.plan, self.clients, rate_per_s, &mut random)?;
+            VirtualLoad::start(&*job.protocol, &spec, &job.scenario, self.clients, rate_per_s, &mut random)?;
         // The first replicas start before the others, so some messages have already gone to replicas that were down.
         let at_launch = load.clients.simulation.sent().to_down();
         if has_operator { load.pass(spec.timing.election_max) } else { await_service(&mut load) }?;

@@ -11,9 +11,8 @@ mod virtual_time;
 
 use std::path::Path;
 
-use consensus_bench_data::plan::Lifespan;
-use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::{Record, Row};
+use consensus_bench_data::results::{Outcome, Record, ScenarioResult};
+use consensus_bench_data::scenario::Lifespan;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::{Descriptor, Role, Tunable};
@@ -57,7 +56,7 @@ pub(super) fn run(
     folder: &Path,
     progress: &Progress,
     live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
-    result: &mut Row,
+    result: &mut ScenarioResult,
     record: &mut Record,
 ) -> Result<(), RunError> {
     let commands = span.commands.map_or_else(|| default_commands(job), Ok)?;

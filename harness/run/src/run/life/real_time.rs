@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
@@ -25,11 +25,12 @@ const SLICE_DURATION: Duration = Duration::from_millis(20);
 
 /// Returns the shape of the round that makes up one slice.
 fn slice_shape(job: &Job, closed: &ClosedStage) -> Result<BlockShape, RunError> {
-    let has_log = job.plan.storage == StorageConfig::Wal && !is_server(&*job.protocol);
+    let has_log = job.scenario.storage == StorageConfig::Wal && !is_server(&*job.protocol);
     let most = if has_log { CLIENTS_WITH_LOG } else { CLIENTS };
     // With too many requests in flight, a slow protocol would exceed the clients' timeout.
-    let answered = BlockShape::round(16, 64).sized_to(closed, job.plan.timeout() / 2, 1)?.commands;
-    let clients = most.min(answered as usize).min(MAX_BYTES_IN_FLIGHT / job.plan.payload_bytes.max(1)).max(1);
+    let answered = BlockShape::round(16, 64).sized_to(closed, job.scenario.timeout() / 2, 1)?.commands;
+    let clients =
+        most.min(answered as usize).min(MAX_BYTES_IN_FLIGHT / job.scenario.payload_bytes.max(1)).max(1);
     BlockShape::round(clients, 4 * clients as u64).sized_to(closed, SLICE_DURATION, 2)
 }
 
@@ -40,10 +41,10 @@ pub(super) fn live(
     limit_s: f64,
     folder: &Path,
     progress: &Progress,
-    row: &mut Row,
+    row: &mut ScenarioResult,
 ) -> Result<Life, RunError> {
     let heap_before = HeapCounts::now().filter(|_| job.is_in_this_process());
-    let closed = launch_serving(job, &job.plan, folder)?;
+    let closed = launch_serving(job, &job.scenario, folder)?;
     let shape = slice_shape(job, &closed)?;
     let cluster = closed.stage().cluster();
     let mut life = Life { slice_commands: shape.commands, ..Life::default() };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::plan::Lifespan;
+use consensus_bench_data::scenario::Lifespan;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::machine::{OwnClock, fixed_computation_ns};
 use consensus_bench_load::resources::thread_live_bytes;
@@ -30,12 +30,12 @@ pub fn simulated_life(
 ) -> Result<Life, RunError> {
     let slice_commands = BURST_SIZE * u64::from(BURSTS_PER_SLICE);
     let planned_commands = span.commands.map_or_else(|| default_commands(job), Ok)?;
-    let spec = simulation_spec(job, "lan", job.plan.replicas, job.plan.seed)?;
+    let spec = simulation_spec(job, "lan", job.scenario.replicas, job.scenario.seed)?;
     let mut life = Life { slice_commands, planned_commands, ..Life::default() };
     let mut clock = OwnClock::of_this_thread();
     let before = thread_live_bytes();
     let mut clients =
-        VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?.with_separate_writes();
+        VirtualClients::start(&*job.protocol, &spec, job.scenario.payload_bytes)?.with_separate_writes();
     // The election is not part of the life.
     clients.send(clients.now(), clients.now() + CLIENT_TIMEOUT);
     clients.drain()?;
@@ -59,7 +59,8 @@ pub fn simulated_life(
         let end = start + BURST_INTERVAL * BURSTS_PER_SLICE;
         let took_ns = clock.time(|| measured_part(|| clients.simulation.run_until(end)));
         failed += clients.take_answers().iter().filter(|answer| answer.outcome.is_err()).count();
-        life.was_overloaded = failed as f64 > (1.0 - job.plan.target.success) * clients.submitted() as f64;
+        life.was_overloaded =
+            failed as f64 > (1.0 - job.scenario.target.success) * clients.submitted() as f64;
         spent_ns += took_ns;
         life.slices_ns.push(took_ns as f64);
         let held = thread_live_bytes()

@@ -84,8 +84,8 @@ impl<'a> Logs<'a> {
     /// Returns the most memory that a cluster keeps of these commands.
     pub(super) fn bytes(&mut self, commands: Commands) -> f64 {
         let job = self.job;
-        let payload = job.plan.payload_bytes as f64;
-        let is_elsewhere = job.plan.placement.hosts.is_some() || is_external(&*job.protocol);
+        let payload = job.scenario.payload_bytes as f64;
+        let is_elsewhere = job.scenario.placement.hosts.is_some() || is_external(&*job.protocol);
         if is_elsewhere
             || commands.count * commands.replicas as f64 * (payload + BYTES_PER_REQUEST) < NEGLIGIBLE_BYTES
         {
@@ -109,7 +109,7 @@ impl CommandCost {
     /// is known.
     fn of(job: &Job) -> CommandCost {
         pilot::run(job, pilot::TIME_LIMIT, || CommandCost::measure(job)).flatten().unwrap_or_else(|| {
-            let kept_bytes = kept_by_settings(job, 1).map_or(0.0, |_| job.plan.payload_bytes as f64);
+            let kept_bytes = kept_by_settings(job, 1).map_or(0.0, |_| job.scenario.payload_bytes as f64);
             CommandCost { kept_bytes, seconds: PROCESSES_COMMIT_S }
         })
     }
@@ -117,7 +117,7 @@ impl CommandCost {
     /// Returns the growth of the heap in the second half of a pilot, or `None` if the program does not count its heap.
     fn measure(job: &Job) -> Result<Option<CommandCost>, RunError> {
         let largest = job.protocol.descriptor().particulars.largest_payload_bytes.unwrap_or(usize::MAX);
-        let payload = job.plan.payload_bytes.max(MIN_PAYLOAD_BYTES).min(largest);
+        let payload = job.scenario.payload_bytes.max(MIN_PAYLOAD_BYTES).min(largest);
         let at_once = (BYTES_PER_ROUND / payload).clamp(1, COMMANDS_PER_ROUND);
         let mut clients = start(job, payload)?;
         let started = Instant::now();
@@ -135,7 +135,7 @@ impl CommandCost {
         let [first, .., last] = heaps[(heaps.len() / 2).saturating_sub(1)..] else { return Ok(None) };
         let commands = ((heaps.len() - heaps.len() / 2) * at_once) as f64;
         let share =
-            (job.plan.payload_bytes as f64 + BYTES_PER_REQUEST) / (payload as f64 + BYTES_PER_REQUEST);
+            (job.scenario.payload_bytes as f64 + BYTES_PER_REQUEST) / (payload as f64 + BYTES_PER_REQUEST);
         let kept_bytes = (last - first).max(0) as f64 / commands * share;
         Ok(Some(CommandCost { kept_bytes, seconds: fastest.as_secs_f64() / at_once as f64 }))
     }
@@ -163,7 +163,7 @@ fn search_for_limit(job: &Job, commands: Commands, unlimited_bytes: f64, doubted
         let level = || commands_until_level(job, commands, payload_bytes, time, most_bytes);
         pilot::run(job, time + pilot::TIME_LIMIT, level).flatten()
     };
-    let own = job.plan.payload_bytes;
+    let own = job.scenario.payload_bytes;
     if unlimited_bytes > doubted_share * free_bytes {
         // A limit of bytes shows soonest with large payloads, and a limit of commands with small ones.
         let most_bytes = DOUBTED_SHARE * DOUBTED_SHARE * free_bytes;
@@ -211,7 +211,7 @@ fn commands_until_level(
 
 /// Starts the smallest cluster, and waits for its first commit.
 fn start(job: &Job, payload_bytes: usize) -> Result<VirtualClients, RunError> {
-    let usual = SimulationSpec::uniform(smallest(job), Duration::from_micros(50), job.plan.seed);
+    let usual = SimulationSpec::uniform(smallest(job), Duration::from_micros(50), job.scenario.seed);
     let (settings, timing) = job.settings_in_force(usual.replicas, usual.timing)?;
     let spec = SimulationSpec { settings, timing, ..usual };
     let mut clients = VirtualClients::start(&*job.protocol, &spec, payload_bytes)?;
@@ -220,11 +220,16 @@ fn start(job: &Job, payload_bytes: usize) -> Result<VirtualClients, RunError> {
 }
 
 fn smallest(job: &Job) -> usize {
-    job.plan.sizes().into_iter().min().unwrap_or(job.plan.replicas).min(job.protocol.descriptor().size_for(3))
+    job.scenario
+        .sizes()
+        .into_iter()
+        .min()
+        .unwrap_or(job.scenario.replicas)
+        .min(job.protocol.descriptor().size_for(3))
 }
 
 /// Returns whether replicas can share a payload, because no message is encoded.
 fn shares_payloads(job: &Job) -> bool {
     job.is_in_this_process()
-        && (job.plan.work.is_virtual() || job.plan.network.kind == TransportKind::Channel)
+        && (job.scenario.work.is_virtual() || job.scenario.network.kind == TransportKind::Channel)
 }

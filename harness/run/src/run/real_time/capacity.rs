@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::Metric;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Metric, ScenarioResult};
 use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Pacer;
@@ -21,7 +20,7 @@ const MIN_GROWTH_FACTOR: f64 = 1.3;
 
 /// Adds an estimate of the capacity to a row whose ramp or stress ended before the cluster fell behind, so that its table can
 /// name a load that would reach the limit. The row stays as it is if the estimate fails.
-pub(super) fn estimate_after_ramp(job: &Job, folder: &Path, row: &mut Row) {
+pub(super) fn estimate_after_ramp(job: &Job, folder: &Path, row: &mut ScenarioResult) {
     if (row.ramp_ended_early() || crate::measure::outlasted_stress(row))
         && let Ok(per_s) = estimate(job, f64::INFINITY, folder)
     {
@@ -33,7 +32,7 @@ pub(super) fn estimate_after_ramp(job: &Job, folder: &Path, row: &mut Row) {
 pub fn estimate(job: &Job, enough_per_s: f64, folder: &Path) -> Result<f64, RunError> {
     // The estimate can precede the first run, which would create the folder.
     std::fs::create_dir_all(folder).map_err(io("folder for logs in", folder))?;
-    let stage = Stage::start(job, &job.plan, folder)?;
+    let stage = Stage::start(job, &job.scenario, folder)?;
     let load = OpenLoad::of(job)?;
     let load = stage.start_load(move |cluster| {
         // An estimate needs no safety check.
@@ -72,7 +71,7 @@ fn find_max_throughput(enough_per_s: f64, mut commits_at: impl FnMut(f64) -> f64
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Plans;
+    use consensus_bench_data::scenario::Scenarios;
     use consensus_bench_load::reference::REFERENCE;
 
     use super::*;
@@ -82,8 +81,8 @@ mod tests {
 
     #[test]
     fn estimate_works_before_its_folder_exists() {
-        let plan = Plans::of_profile("quick").unwrap().take("throughput").unwrap();
-        let job = job_of(Suite::default().get(REFERENCE).unwrap(), &plan, Limits::default());
+        let scenario = Scenarios::of_profile("quick").unwrap().take("throughput").unwrap();
+        let job = job_of(Suite::default().get(REFERENCE).unwrap(), &scenario, Limits::default());
         let parent = tempfile::tempdir().unwrap();
         let found = estimate(&job, 1.0, &parent.path().join("target/results"));
         assert!(found.is_ok(), "{found:?}");

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Safety;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::ledger::{Counts, Tally};
 use consensus_bench_load::load::{ClosedLoop, ClosedLoopError, SpanTotals};
 
@@ -31,11 +31,11 @@ pub fn check_operations(closed: &ClosedStage) -> u64 {
 
 impl ClosedStage {
     /// Launches the job's protocol for a scenario.
-    pub(crate) fn start(job: &Job, scenario: &Plan, folder: &Path) -> Result<ClosedStage, RunError> {
+    pub fn start(job: &Job, scenario: &Scenario, folder: &Path) -> Result<ClosedStage, RunError> {
         let stage = Stage::start(job, scenario, folder)?;
         let cluster = stage.cluster().clone();
         let runtime = stage.runtime().clone();
-        let maker = job.with_plan(scenario.clone()).command_maker()?;
+        let maker = job.with_scenario(scenario.clone()).command_maker()?;
         let clients = Arc::new(ClosedLoop::of_workload(cluster, runtime, maker, scenario.timeout()));
         Ok(ClosedStage { stage, clients })
     }

@@ -8,9 +8,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Lifespan;
-use consensus_bench_data::results::{Metric, Outcome};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Lifespan;
 use consensus_bench_data::summary::{fewer_clients, fixed_commands};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
@@ -46,16 +45,16 @@ pub(in crate::run) fn usual_s(work: Lifespan, clients: usize, mut commit_s: impl
 /// The turns of one round.
 type Round = Vec<MeasuredRound>;
 
-/// Commits the work with the plan's clients, then a part of it with fewer clients, and fills the row.
+/// Commits the work with the scenario's clients, then a part of it with fewer clients, and fills the row.
 pub(crate) fn run(
     job: &Job,
     work: Lifespan,
     turns: Option<Box<dyn Turns + Send>>,
     folder: &Path,
     progress: &Progress,
-    row: &mut Row,
+    row: &mut ScenarioResult,
 ) -> Result<(), RunError> {
-    let closed = launch_serving(job, &job.plan, folder)?;
+    let closed = launch_serving(job, &job.scenario, folder)?;
     row.fsync = closed.stage().fsync();
     let mut runner = Runner { closed: &closed, turns, progress, waited: Vec::new() };
     let metrics = runner.measure(job, work).inspect_err(|_| closed.check_after_exit(job, &mut row.safety))?;
@@ -83,8 +82,8 @@ struct Runner<'a> {
 
 impl Runner<'_> {
     fn measure(&mut self, job: &Job, work: Lifespan) -> Result<Vec<Metric>, RunError> {
-        let clients = job.plan.clients;
-        let fewer = fewer_clients(job.plan.clients);
+        let clients = job.scenario.clients;
+        let fewer = fewer_clients(job.scenario.clients);
         self.await_turn();
         let warm_up = BlockShape::round(clients, WARM_UP_COMMANDS_PER_CLIENT * clients as u64);
         let in_time = warm_up.sized_to(self.closed, Duration::from_secs_f64(work.limit_s), 0)?.commands;

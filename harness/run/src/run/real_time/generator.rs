@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::Phase;
+use consensus_bench_data::scenario::{Phase, Scenario};
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
@@ -25,7 +24,7 @@ use consensus_bench_load::machine::stall_watch::StallWatch;
 pub struct GeneratorPart {
     pub(super) protocol: String,
     pub(super) invitation: String,
-    pub(super) scenario: Plan,
+    pub(super) scenario: Scenario,
     pub(super) share: GeneratorShare,
     #[serde(default)]
     pub(super) settings: Settings,

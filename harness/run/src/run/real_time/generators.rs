@@ -8,9 +8,8 @@ use std::io;
 use std::time::Duration;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Placement;
 use consensus_bench_data::results::Metric;
-use consensus_bench_data::scenario::Phase;
+use consensus_bench_data::scenario::{Phase, Placement};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
     Control, GeneratorShare, OpenLoop, OtherGenerators, Pacer, PhaseRecord, RequestTracker, SentPhase,
@@ -106,7 +105,7 @@ impl Generators {
         let settings = job.checked_settings()?;
         let question = |generator| {
             let protocol = job.name.clone();
-            let scenario = job.plan.clone();
+            let scenario = job.scenario.clone();
             let share = GeneratorShare { generator, of };
             let invitation = invitation.clone();
             let settings = settings.clone();

@@ -6,10 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::Metric;
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_load::reference::{REFERENCE, Reference, WORK};
 use consensus_bench_owned::Temporary;
 
@@ -26,8 +24,8 @@ const WARM_UP: Duration = Duration::from_millis(20);
 const DURATION: Duration = Duration::from_millis(150);
 
 /// Adds the metric if the result has the saturated CPU time of a library without a log.
-pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), RunError> {
-    let own = &job.plan;
+pub(super) fn measure(job: &Job, folder: &Path, row: &mut ScenarioResult) -> Result<(), RunError> {
+    let own = &job.scenario;
     if !job.is_in_this_process()
         || own.storage != StorageConfig::Memory
         || row.metric(metric::SATURATED_CPU_NS_PER_COMMIT).is_none()
@@ -37,10 +35,10 @@ pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), Run
     let job = Job {
         name: REFERENCE.into(),
         protocol: Arc::new(Reference),
-        plan: Plan {
+        scenario: Scenario {
             replicas: 1,
             payload_bytes: own.payload_bytes.min(MAX_PAYLOAD_BYTES),
-            ..Plan::named("harness")
+            ..Scenario::named("harness")
         },
         settings: [(WORK.name.into(), WORK_US)].into(),
         limits: job.limits,

@@ -166,7 +166,7 @@ impl Ladder {
         all.map(|rung| rung.probes.len() as u64).sum()
     }
 
-    /// Plans the next endurance run, unless one has passed, all have failed, or the probes propose no rate.
+    /// Scenarios the next endurance run, unless one has passed, all have failed, or the probes propose no rate.
     fn add_endurance_run(&mut self) {
         let next = self.confirmed().zip(ENDURANCE_SHARES.get(self.endurance_runs.len()));
         let Some((index, share)) = next.filter(|_| self.passed_endurance_run().is_none()) else { return };

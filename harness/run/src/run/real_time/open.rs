@@ -33,7 +33,7 @@ pub struct OpenLoad {
 impl OpenLoad {
     /// Creates the load that the job's scenario and settings describe.
     pub fn of(job: &Job) -> Result<OpenLoad, RunError> {
-        let scenario = &job.plan;
+        let scenario = &job.scenario;
         Ok(OpenLoad {
             arrivals: scenario.arrivals,
             progress: Progress::default(),

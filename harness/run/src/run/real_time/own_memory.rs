@@ -6,8 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{Metric, Safety};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Metric, Safety, ScenarioResult};
 use consensus_bench_data::summary::MEMORY_COMMANDS;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::child::{VARIABLE, answer_of, own_program};
@@ -55,14 +54,14 @@ impl MemoryPart {
 }
 
 /// Adds the metrics to the row, unless the scenario's rate or the cluster is too slow.
-pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), RunError> {
-    let measured = job.plan.measured_phases();
+pub(super) fn measure(job: &Job, folder: &Path, row: &mut ScenarioResult) -> Result<(), RunError> {
+    let measured = job.scenario.measured_phases();
     let allowed_s = MAX_DURATION_FACTOR * measured.clone().map(|phase| phase.duration_s).sum::<f64>();
     let offered: f64 = measured.map(|phase| phase.rate_per_s * phase.duration_s).sum();
     if MAX_DURATION_FACTOR * offered < MEMORY_COMMANDS as f64 {
         return Ok(());
     }
-    let limit = Duration::from_secs_f64(allowed_s) + job.plan.timeout();
+    let limit = Duration::from_secs_f64(allowed_s) + job.scenario.timeout();
     let found = match own_program() {
         Some(program) => measure_in_child(&program, job, limit, folder),
         None => measure_here(job, limit, folder),
@@ -116,7 +115,7 @@ pub fn heap_after(
 fn memory_after(job: &Job, commits: u64, limit: Duration, folder: &Path) -> Result<OwnMemory, RunError> {
     let resident_before = resident_bytes_in_use();
     let heap_before = live_bytes();
-    let closed = launch_serving(job, &job.plan, folder)?;
+    let closed = launch_serving(job, &job.scenario, folder)?;
     closed.round(CLIENTS, commits, limit)?;
     // The check waits until every replica has all commits.
     let safety = closed.check()?;

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{Metric, PhaseResult, ResourceSample, ResourceUse, left_out};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::PhaseKind;
+use consensus_bench_data::results::{
+    Metric, PhaseResult, ResourceSample, ResourceUse, ScenarioResult, left_out,
+};
+use consensus_bench_data::scenario::{PhaseKind, Scenario};
 use consensus_bench_load::load::{OutsideStalls, PhaseRecord};
 use consensus_bench_load::quantity;
 use consensus_bench_process::output::note;
@@ -48,12 +48,12 @@ pub(super) fn report_phases(
     phases: Vec<MeasuredPhase>,
     samples: &[ResourceSample],
     folder: &Path,
-    row: &mut Row,
+    row: &mut ScenarioResult,
 ) -> Result<(), RunError> {
     for (index, phase) in phases.iter().enumerate() {
         let name = format!(
             "{}.{}{}.{index}-{}",
-            job.plan.name,
+            job.scenario.name,
             row.protocol,
             row.variant_after("."),
             phase.kind.name()
@@ -61,18 +61,18 @@ pub(super) fn report_phases(
         row.phases.push(phase.result(job, folder, &name)?);
     }
     let measured: Vec<_> =
-        phases.into_iter().filter(|phase| Some(phase.kind) == job.plan.measured_kind()).collect();
+        phases.into_iter().filter(|phase| Some(phase.kind) == job.scenario.measured_kind()).collect();
     let samples: Vec<_> = measured.iter().flat_map(|phase| phase.own_samples(samples)).cloned().collect();
     let is_single = measured.len() == 1;
     let Some(all) = measured.into_iter().reduce(MeasuredPhase::followed_by) else { return Ok(()) };
     let of_only = row.measured_phases().next().filter(|_| is_single).map(|only| only.metrics.clone());
     let metrics = of_only.map_or_else(|| all.metrics(job), Ok)?;
     row.disturbed = all.disturbances(job, &metrics);
-    let details = all.details(job.plan.seed, &metrics);
+    let details = all.details(job.scenario.seed, &metrics);
     row.metrics.extend(metrics.into_iter().chain(details));
-    let floors = (job.protocol.descriptor().floors)(job.plan.replicas);
-    row.conduct = conduct_of_phase(&all.record, &job.plan, &floors, job.timing());
-    row.resources = resource_use(&job.plan, samples, &mut row.metrics);
+    let floors = (job.protocol.descriptor().floors)(job.scenario.replicas);
+    row.conduct = conduct_of_phase(&all.record, &job.scenario, &floors, job.timing());
+    row.resources = resource_use(&job.scenario, samples, &mut row.metrics);
     Ok(())
 }
 
@@ -120,14 +120,15 @@ impl MeasuredPhase {
     /// Returns the metrics that every phase has.
     fn metrics(&self, job: &Job) -> Result<Vec<Metric>, RunError> {
         let descriptor = job.protocol.descriptor();
-        let mut metrics = phase_metrics(&self.record, (descriptor.floors)(job.plan.replicas), job.plan.seed);
+        let mut metrics =
+            phase_metrics(&self.record, (descriptor.floors)(job.scenario.replicas), job.scenario.seed);
         if let Some(MachineRecord { delays, periods }) = &self.machine {
             metrics.extend(metrics_outside_stalls(
                 &metrics,
                 &self.outside_stalls(),
                 delays,
                 *periods,
-                job.plan.seed,
+                job.scenario.seed,
             ));
         }
         if reads_bypass_log(&descriptor, &job.checked_settings()?) {
@@ -183,11 +184,15 @@ fn write_histograms(
 }
 
 /// Adds the resource metrics of the measured phases and returns their samples, or returns `None` if they were not sampled.
-fn resource_use(plan: &Plan, samples: Vec<ResourceSample>, metrics: &mut Vec<Metric>) -> Option<ResourceUse> {
+fn resource_use(
+    scenario: &Scenario,
+    samples: Vec<ResourceSample>,
+    metrics: &mut Vec<Metric>,
+) -> Option<ResourceUse> {
     if samples.is_empty() {
         return None;
     }
-    metrics.extend(resource_metrics(&samples, plan.seed));
+    metrics.extend(resource_metrics(&samples, scenario.seed));
     let memory_growth_of = memory_growth(&samples).map(|growth| growth.of);
     Some(ResourceUse { samples, memory_growth_of, bottlenecks: Vec::new() })
 }

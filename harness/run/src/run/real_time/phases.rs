@@ -5,10 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::findings::bottlenecks;
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::results::{Metric, Outcome, ResourceSample};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{Phase, PhaseKind};
+use consensus_bench_data::results::{Metric, Outcome, ResourceSample, ScenarioResult};
+use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario, Work};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Control, Pacer, RequestTracker, Turns};
 use consensus_bench_load::progress::Progress;
@@ -52,12 +50,12 @@ impl PhaseRunner<'_> {
     pub(crate) fn run(
         &self,
         mut turns: Option<Box<dyn Turns + Send>>,
-        row: &mut Row,
+        row: &mut ScenarioResult,
     ) -> Result<(), RunError> {
         let job = self.job;
-        let mut scenario = job.plan.clone();
-        let Work::Throughput(mut search) = self.job.plan.work else {
-            let has_own_memory = job.plan.work == Work::Resources && job.is_in_this_process();
+        let mut scenario = job.scenario.clone();
+        let Work::Throughput(mut search) = self.job.scenario.work else {
+            let has_own_memory = job.scenario.work == Work::Resources && job.is_in_this_process();
             let is_alone = turns.is_none();
             report(job, self.run_on_fresh_cluster(&scenario, turns, None, row)?, self.folder, row)?;
             let has_numbers = row.safety.violations.is_empty() && !interrupt::requested();
@@ -99,32 +97,33 @@ impl PhaseRunner<'_> {
     /// Launches a cluster, runs the phases and then the probes on it, and adds its safety check to the result.
     fn run_on_fresh_cluster(
         &self,
-        plan: &Plan,
+        scenario: &Scenario,
         turns: Option<Box<dyn Turns + Send>>,
         ladder: Option<Ladder>,
-        row: &mut Row,
+        row: &mut ScenarioResult,
     ) -> Result<LoadRecord, RunError> {
         let job = self.job;
-        let placement = &self.job.plan.placement;
-        let stage = Stage::start(job, &job.plan, self.folder)?;
+        let placement = &self.job.scenario.placement;
+        let stage = Stage::start(job, &job.scenario, self.folder)?;
         row.fsync = row.fsync.or(stage.fsync());
         let hosts = stage.hosts();
         // The scheduler of the turns detects a turn that hangs.
         let limit = if turns.is_some() { Duration::MAX } else { limit(job) };
         // Samples of the run's CPU usage would include the spinning.
-        let spins = self.job.may_spin && self.job.is_in_this_process() && !is_sampled(&self.job.plan.work);
-        let spins = spins && plan.phases.iter().any(is_low_and_constant);
+        let spins =
+            self.job.may_spin && self.job.is_in_this_process() && !is_sampled(&self.job.scenario.work);
+        let spins = spins && scenario.phases.iter().any(is_low_and_constant);
         let mut open = OpenLoad::of(job)?;
         open.progress = self.progress.clone();
         let inputs = LoadInputs {
-            scenario: plan.clone(),
+            scenario: scenario.clone(),
             cluster_thread: stage.cluster_thread(),
             runtime: stage.runtime().clone(),
             open,
             turns,
             generators: Generators::start(job, placement, &**stage.cluster())?,
             spin: spins.then(|| Spin::beside(stage.runtime())).flatten(),
-            is_sampled: is_sampled(&self.job.plan.work) && ladder.is_none(),
+            is_sampled: is_sampled(&self.job.scenario.work) && ladder.is_none(),
             ladder,
             measures_cpu: !is_program(&*job.protocol),
         };
@@ -157,17 +156,17 @@ impl PhaseRunner<'_> {
 /// Returns the time after which the load counts as hung. A generator that cannot keep up takes up to twice the planned
 /// time.
 pub(crate) fn limit(job: &Job) -> Duration {
-    let planned: f64 = job.plan.phases.iter().map(|phase| phase.duration_s).sum();
-    let search = match &job.plan.work {
+    let planned: f64 = job.scenario.phases.iter().map(|phase| phase.duration_s).sum();
+    let search = match &job.scenario.work {
         Work::Throughput(search) => {
-            let after_probe_s = (job.plan.timeout() + RECOVERY_TIMEOUT).as_secs_f64();
+            let after_probe_s = (job.scenario.timeout() + RECOVERY_TIMEOUT).as_secs_f64();
             ladder::longest_s(search, after_probe_s)
         }
         Work::FixedWork(work) => work.limit_s,
         _ => 0.0,
     };
     Duration::from_secs_f64(2.0 * planned + search)
-        + job.plan.timeout() * 2
+        + job.scenario.timeout() * 2
         + job.limits.start
         + job.limits.grace
 }
@@ -210,7 +209,7 @@ impl LoadRecord {
 
 /// The inputs of the load's thread.
 struct LoadInputs {
-    scenario: Plan,
+    scenario: Scenario,
     cluster_thread: Option<i32>,
     runtime: tokio::runtime::Handle,
     open: OpenLoad,
@@ -282,7 +281,7 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
 
 /// Sends the phases one after the other, and then waits for their requests. A backlog so goes on into the next phase.
 fn run_phases(
-    plan: &Plan,
+    scenario: &Scenario,
     clients: &OpenClients,
     generators: &mut Generators,
     watch: Option<&StallWatch>,
@@ -291,7 +290,7 @@ fn run_phases(
 ) -> Result<Vec<MeasuredPhase>, RunError> {
     let mut sent = Vec::new();
     let mut readings = Vec::new();
-    for (index, phase) in plan.phases.iter().enumerate() {
+    for (index, phase) in scenario.phases.iter().enumerate() {
         let load = clients.open_loop(index as u64);
         if interrupt::requested() || load.cluster.refuses().is_some() {
             break;
@@ -303,7 +302,7 @@ fn run_phases(
         let spun_before = spun_so_far();
         clients.tracker.spin_with(spin.clone());
         // Further generators are other programs, which would count as a disturbance.
-        let is_watched = plan.measured_kind() == Some(phase.kind) && generators.own_share().is_none();
+        let is_watched = scenario.measured_kind() == Some(phase.kind) && generators.own_share().is_none();
         let before = is_watched.then(|| CoreUse::of(&**load.cluster));
         let control = match &mut turns {
             Some(turns) => Control::InTurns(*turns),
@@ -333,14 +332,14 @@ fn is_sampled(work: &Work) -> bool {
     matches!(work, Work::Resources | Work::Throughput(_))
 }
 
-fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut Row) -> Result<(), RunError> {
+fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut ScenarioResult) -> Result<(), RunError> {
     if interrupt::requested() {
         row.outcome = Outcome::Interrupted;
     }
     if !row.safety.violations.is_empty() {
         return Ok(());
     }
-    let scenario = &job.plan;
+    let scenario = &job.scenario;
     report_phases(job, load.phases, &load.samples, folder, row)?;
     row.metrics.extend(load.metrics);
     match &load.ladder {

@@ -3,8 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp};
+use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::ledger::Summary;
 use consensus_bench_load::load::{ArrivalSchedule, Control, OpenLoop, Pacer, SlowLimit, Turns};
@@ -31,7 +30,7 @@ const FAILING_SHARE: f64 = 0.0105;
 /// The context for probing one cluster.
 pub(super) struct ProbeRunner<'a> {
     pub(super) pacer: &'a Pacer,
-    pub(super) scenario: &'a Plan,
+    pub(super) scenario: &'a Scenario,
     pub(super) generators: &'a mut Generators,
     /// The turns, if several protocols are interleaved. Each probe is one turn.
     pub(super) turns: Option<&'a mut (dyn Turns + Send)>,
@@ -153,9 +152,9 @@ pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: PlannedProbe, seed
 /// Waits, up to a limit, until a request is answered within the latency target again. Some systems keep working on
 /// abandoned requests. The safety check would have to wait for that work, and an external cluster is reused by the next
 /// probe.
-fn await_recovery(pacer: &Pacer, load: &OpenLoop<'_>, plan: &Plan) {
+fn await_recovery(pacer: &Pacer, load: &OpenLoop<'_>, scenario: &Scenario) {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
-    let in_time = plan.target.response_p99_ms / 1e3;
+    let in_time = scenario.target.response_p99_ms / 1e3;
     while Instant::now() < deadline && !interrupt::requested() {
         let asked = Instant::now();
         let left = deadline.saturating_duration_since(Instant::now());

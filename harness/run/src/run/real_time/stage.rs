@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use consensus_bench_data::machine::calibrate_fsync;
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{FsyncCalibration, Metric, Safety};
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::interrupt;
 use consensus_bench_owned::Temporary;
@@ -44,16 +43,16 @@ pub struct Stage {
 impl Stage {
     /// Launches the job's protocol for a scenario, which may differ from the job's own in size.
     /// Logs are kept in a new folder below `folder`.
-    pub(crate) fn start(job: &Job, plan: &Plan, folder: &Path) -> Result<Stage, RunError> {
+    pub fn start(job: &Job, scenario: &Scenario, folder: &Path) -> Result<Stage, RunError> {
         let logs = Temporary::folder_in(folder).map_err(io("folder for logs in", folder))?;
-        let fsync = match plan.storage {
+        let fsync = match scenario.storage {
             StorageConfig::Memory => None,
             StorageConfig::Wal => Some(calibrate_fsync(logs.path()).map_err(io("fsync in", logs.path()))?),
         };
-        let spec = job.launch_spec(plan, logs.path())?;
+        let spec = job.launch_spec(scenario, logs.path())?;
         let host = Host::launch(job.protocol.clone(), spec, job.limits.start)?;
         let maker =
-            CommandMaker::of(&job.protocol.descriptor(), &job.checked_settings()?, plan.payload_bytes);
+            CommandMaker::of(&job.protocol.descriptor(), &job.checked_settings()?, scenario.payload_bytes);
         let is_server = is_server(&*job.protocol);
         Ok(Stage { host, limits: job.limits, is_server, maker, fsync, _logs: logs })
     }

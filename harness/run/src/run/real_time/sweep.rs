@@ -5,10 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::analysis::{CellRounds, scalability};
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{StorageConfig, Sweep};
+use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::scenario::{Scenario, StorageConfig, Sweep};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::check_size;
@@ -36,7 +34,7 @@ pub(crate) fn run(
     sweep: &Sweep,
     folder: &Path,
     progress: &Progress,
-    row: &mut Row,
+    row: &mut ScenarioResult,
 ) -> Result<(), RunError> {
     sweep.replicas.iter().try_for_each(|&replicas| check_size(&job.protocol.descriptor(), replicas))?;
     let passes = passes(job, sweep);
@@ -46,7 +44,7 @@ pub(crate) fn run(
     for pass in 0..passes {
         let rounds = (sweep.rounds + pass) / passes;
         for &replicas in sweep.replicas.iter().take_while(|_| !interrupt::requested()) {
-            let scenario = Plan { replicas, ..job.plan.clone() };
+            let scenario = Scenario { replicas, ..job.scenario.clone() };
             let closed = launch_serving(job, &scenario, folder)?;
             row.fsync = closed.stage().fsync();
             let before = CoreUse::of(&**closed.stage().cluster());
@@ -72,7 +70,7 @@ pub(crate) fn run(
         row.outcome = Outcome::Interrupted;
     }
     if row.safety.violations.is_empty() {
-        let (found, metrics) = scalability(&measured, job.plan.seed);
+        let (found, metrics) = scalability(&measured, job.scenario.seed);
         row.scalability = Some(found);
         row.metrics = metrics;
         row.disturbed.extend(CoreUse::disturbance(&waited));
@@ -83,8 +81,8 @@ pub(crate) fn run(
 /// Returns the number of passes through all combinations.
 pub(crate) fn passes(job: &Job, sweep: &Sweep) -> usize {
     // Over slow links or with a log, the warm-up round takes longer than the measured rounds.
-    let is_in_memory = job.plan.network.delay_ms == 0.0 && job.plan.storage == StorageConfig::Memory;
-    let is_quick = is_in_memory && job.plan.placement.place.is_none() && !is_server(&*job.protocol);
+    let is_in_memory = job.scenario.network.delay_ms == 0.0 && job.scenario.storage == StorageConfig::Memory;
+    let is_quick = is_in_memory && job.scenario.placement.place.is_none() && !is_server(&*job.protocol);
     if is_quick { PASSES.min(sweep.rounds.div_ceil(2)) } else { 1 }
 }
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::results::{ExactCell, ExactResult, Metric, Outcome, Places, Safety};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{
+    ExactCell, ExactResult, Metric, Outcome, Places, Safety, ScenarioResult,
+};
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::{metric, topology};
 use consensus_bench_load::interrupt;
@@ -34,7 +35,12 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Measures every combination of the plan.
-pub(crate) fn run(job: &Job, plan: &ExactPlan, progress: &Progress, row: &mut Row) -> Result<(), RunError> {
+pub(crate) fn run(
+    job: &Job,
+    plan: &ExactPlan,
+    progress: &Progress,
+    row: &mut ScenarioResult,
+) -> Result<(), RunError> {
     let mut found = ExactResult::default();
     let model = CostModel::of_pair(job, plan)?;
     for topology in &plan.topologies {
@@ -98,7 +104,7 @@ struct Combination<'a> {
 impl Combination<'_> {
     fn spec(&self) -> Result<SimulationSpec, RunError> {
         let CostModel { costs, cores, .. } = self.model;
-        let spec = spec(self.job, self.topology, self.replicas, self.job.plan.seed)?;
+        let spec = spec(self.job, self.topology, self.replicas, self.job.scenario.seed)?;
         Ok(SimulationSpec { costs, cores, ..spec })
     }
 
@@ -109,7 +115,7 @@ impl Combination<'_> {
         let spreads = descriptor.order == Order::Set;
         // A protocol that tolerates no crash cannot recover.
         let recovers = self.plan.recovery && (descriptor.tolerates)(self.replicas, &spec.settings) > 0;
-        let mut clients = VirtualClients::start(&*self.job.protocol, &spec, self.job.plan.payload_bytes)?;
+        let mut clients = VirtualClients::start(&*self.job.protocol, &spec, self.job.scenario.payload_bytes)?;
         let mut load = VirtualClosedLoop::start(
             &mut clients,
             self.clients,
@@ -150,7 +156,7 @@ impl Combination<'_> {
             }
             false => closed_loop_metrics(&record),
         };
-        metrics.extend(usage.metrics_since(&usage_before, &self.job.plan, counted.counts().answered));
+        metrics.extend(usage.metrics_since(&usage_before, &self.job.scenario, counted.counts().answered));
         metrics.extend(caught_up_ns.map(|ns| Metric::exact(metric::CAUGHT_UP_NS, ns as f64)));
         let mut safety = clients.check()?;
         let is_smallest = self.plan.replicas.iter().all(|&size| size >= self.replicas);

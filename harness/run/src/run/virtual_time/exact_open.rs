@@ -1,8 +1,7 @@
-//! Open loops in virtual time at every offered rate of an exact plan, each on its own cluster.
+//! Open loops in virtual time at every offered rate of an exact scenario, each on its own cluster.
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome, ScenarioResult};
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
@@ -30,7 +29,7 @@ pub(crate) fn run(
     progress: &Progress,
     spec: impl Fn(&str, usize) -> Result<SimulationSpec, RunError>,
     found: &mut ExactResult,
-    result: &mut Row,
+    result: &mut ScenarioResult,
 ) -> Result<(), RunError> {
     for topology in &plan.topologies {
         for &replicas in &plan.replicas {
@@ -42,21 +41,21 @@ pub(crate) fn run(
                 progress
                     .step(&format!("{}, {replicas} replicas, {rate_per_s} requests/s", printable(topology)));
                 let spec = spec(topology, replicas)?;
-                let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
+                let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.scenario.payload_bytes)?;
                 // Gossip may miss a replica, and then a closed loop would wait forever.
                 if job.protocol.descriptor().order != Order::Set {
                     cluster.closed(1, plan.warm_up_commits.max(1))?;
                 }
                 let before = cluster.observe();
                 let usage_before = MachineUsage::read(cluster.simulation());
-                let fitting = MAX_EXTENDED_BYTES / (job.plan.payload_bytes as f64 + REQUEST_BYTES);
+                let fitting = MAX_EXTENDED_BYTES / (job.scenario.payload_bytes as f64 + REQUEST_BYTES);
                 let sustained = (MIN_RESPONSE_TIMES * cluster.idle_response_s() * rate_per_s).min(fitting);
                 let record = cluster.open(&VirtualOpenLoop {
-                    arrivals: job.plan.arrivals,
+                    arrivals: job.scenario.arrivals,
                     rate_per_s,
                     duration_s: sustained.ceil().max(plan.commits as f64) / rate_per_s,
-                    timeout: job.plan.timeout(),
-                    seed: job.plan.seed,
+                    timeout: job.scenario.timeout(),
+                    seed: job.scenario.seed,
                     lateness: None,
                 });
                 let floors = (job.protocol.descriptor().floors)(replicas);
@@ -76,7 +75,7 @@ pub(crate) fn run(
                     remove_floor_ratios(&mut metrics);
                 }
                 let usage = MachineUsage::read(cluster.simulation());
-                metrics.extend(usage.metrics_since(&usage_before, &job.plan, record.counts().answered));
+                metrics.extend(usage.metrics_since(&usage_before, &job.scenario, record.counts().answered));
                 found.events += cluster.events();
                 found.cells.push(ExactCell {
                     topology: topology.clone(),

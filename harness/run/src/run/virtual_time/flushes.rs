@@ -23,7 +23,7 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the number of sequential flushes in the job's cluster on a local network, and checks its safety.
 pub fn count_flushes(job: &Job) -> Result<Option<f64>, RunError> {
-    let spec = spec(job, "lan", job.plan.replicas, job.plan.seed)?;
+    let spec = spec(job, "lan", job.scenario.replicas, job.scenario.seed)?;
     let mut safety = Safety::default();
     let counted = flushes_in_sequence(job, &spec, &mut safety)?;
     require_safe(&safety).map(|()| counted.map(|metric| metric.value))
@@ -39,7 +39,7 @@ pub(super) fn flushes_in_sequence(
     for flush_ms in FLUSH_MS {
         let costs = Costs { fsync_ns: flush_ms as f64 * 1e6, ..Costs::default() };
         let spec = SimulationSpec { durable: true, costs, cores: None, ..spec.clone() };
-        let mut clients = match VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes) {
+        let mut clients = match VirtualClients::start(&*job.protocol, &spec, job.scenario.payload_bytes) {
             Err(LaunchError::NotSimulated { .. }) => return Ok(None),
             clients => clients?,
         };

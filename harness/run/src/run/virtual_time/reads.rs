@@ -99,7 +99,7 @@ fn warm_clients(job: &Job, spec: &SimulationSpec, way: &ReadMode) -> Result<Virt
     values.extend(way.with_reads(READ_PERCENT));
     let settings = Settings::checked(values, &job.protocol.descriptor())?;
     let spec = SimulationSpec { settings, ..spec.clone() };
-    let mut clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
+    let mut clients = VirtualClients::start(&*job.protocol, &spec, job.scenario.payload_bytes)?;
     for _ in 0..WARM_UP_REQUESTS {
         clients.send(clients.now(), NEVER);
         clients.wait()?;

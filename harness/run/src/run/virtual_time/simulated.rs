@@ -1,7 +1,6 @@
 //! The common set-up of all runs in virtual time.
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_data::topology::{self, Topology};
 use protocol_core::{SimulationSpec, Time, Timing};
 
@@ -13,16 +12,16 @@ pub(crate) const SECOND_NS: u64 = 1_000_000_000;
 pub(crate) const NEVER: Time = Time(u64::MAX);
 
 /// Returns the failure-detection timing of a scenario's cluster on a topology, before settings are applied.
-pub(crate) fn timing(plan: &Plan, topology: &Topology, replicas: usize) -> Timing {
+pub(crate) fn timing(scenario: &Scenario, topology: &Topology, replicas: usize) -> Timing {
     let slowest = topology.largest_one_way(replicas);
-    plan.timing.map_or_else(|| Timing::for_delay(slowest), |_| plan.timing())
+    scenario.timing.map_or_else(|| Timing::for_delay(slowest), |_| scenario.timing())
 }
 
 /// Returns the specification of the job's cluster on a topology. The failure-detection timing follows the slowest
 /// link, unless the scenario sets its own.
 pub fn spec(job: &Job, topology: &str, replicas: usize, seed: u64) -> Result<SimulationSpec, RunError> {
     let topology = topology::resolve(topology)?;
-    let scenario = &job.plan;
+    let scenario = &job.scenario;
     let timing = timing(scenario, &topology, replicas);
     let (settings, timing) = job.settings_in_force(replicas, timing)?;
     Ok(SimulationSpec {

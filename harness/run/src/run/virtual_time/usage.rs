@@ -1,8 +1,8 @@
 //! The use of a deployment's network cards, cores and disks during a load.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::{Deployment, Plan};
 use consensus_bench_data::results::Metric;
+use consensus_bench_data::scenario::{Deployment, Scenario};
 use protocol_core::{Simulation, Time};
 
 /// The work that each replica's machine has done up to one instant.
@@ -28,8 +28,13 @@ impl MachineUsage {
 
     /// Returns the metrics of the busiest card, core and disk since `before`, or nothing without a deployment. A
     /// resource that is unlimited or takes no time has no utilisation.
-    pub(super) fn metrics_since(&self, before: &MachineUsage, plan: &Plan, commits: u64) -> Vec<Metric> {
-        let Some(card) = plan.deployment.as_ref().map(Deployment::card) else { return Vec::new() };
+    pub(super) fn metrics_since(
+        &self,
+        before: &MachineUsage,
+        scenario: &Scenario,
+        commits: u64,
+    ) -> Vec<Metric> {
+        let Some(card) = scenario.deployment.as_ref().map(Deployment::card) else { return Vec::new() };
         let most = |of: fn(&MachineUsage) -> &[u64]| {
             let pairs = of(self).iter().zip(of(before));
             pairs.map(|(after, before)| after.saturating_sub(*before)).max().map(|most| most as f64)

@@ -3,13 +3,11 @@
 use super::*;
 use consensus_bench_data::files;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::{Plans, Work};
 use consensus_bench_data::results::{
     Cell, CellLoad, Change, ClusterConduct, Evidence, ExactCell, ExactResult, FaultResult, Metric, Resource,
-    Severity, TimingUsed,
+    RunResults, Severity, TimingUsed,
 };
-use consensus_bench_data::row::Run;
-use consensus_bench_data::scenario::{ExactPlan, TimingConfig};
+use consensus_bench_data::scenario::{ExactPlan, Scenarios, TimingConfig, Work};
 use consensus_bench_run::findings::{Facts, NOT_SERVED, by_arithmetic};
 
 pub(crate) fn metric(name: &str, value: f64) -> Metric {
@@ -17,18 +15,18 @@ pub(crate) fn metric(name: &str, value: f64) -> Metric {
 }
 
 /// Returns the advice on results whose kind of failure is known only from its message, as in older files.
-fn advice_on(run: &Run) -> Advice {
+fn advice_on(run: &RunResults) -> Advice {
     advise(
-        &run.rows.iter().cloned().map(Row::with_inferred_fields).collect::<Vec<_>>(),
+        &run.results.iter().cloned().map(ScenarioResult::upgraded).collect::<Vec<_>>(),
         |_| None,
         &Background::default(),
     )
 }
 
-fn with_metric(name: &str, value: f64) -> Run {
+fn with_metric(name: &str, value: f64) -> RunResults {
     let mut results = files::sample_run();
-    results.rows.truncate(1);
-    let metrics = &mut results.rows[0].metrics;
+    results.results.truncate(1);
+    let metrics = &mut results.results[0].metrics;
     metrics.retain(|metric| metric.key.name() != name);
     metrics.push(metric(name, value));
     results
@@ -45,7 +43,7 @@ fn a_stored_run_is_healthy() {
 fn a_disturbed_run_and_an_unsafe_one_get_a_reason_and_no_advice() {
     let mut results = with_metric("messages_per_commit_over_floor", 9.0);
     assert_eq!(advice_on(&results).recommendations.len(), 1);
-    results.rows[0].disturbed = vec!["threads waited".into()];
+    results.results[0].disturbed = vec!["threads waited".into()];
     let advice = advice_on(&results);
     assert_eq!((advice.recommendations.len(), advice.symptoms.len()), (0, 0));
     assert_eq!(advice.withheld[0].reason, "it was disturbed: threads waited");
@@ -54,7 +52,7 @@ fn a_disturbed_run_and_an_unsafe_one_get_a_reason_and_no_advice() {
         (Outcome::Interrupted, "it was interrupted"),
         (Outcome::Failed { reason: "a replica stopped".into() }, "it failed: a replica stopped"),
     ] {
-        results.rows[0].outcome = outcome;
+        results.results[0].outcome = outcome;
         let advice = advice_on(&results);
         assert_eq!(advice.recommendations, []);
         assert_eq!(advice.withheld[0].reason, reason);
@@ -64,8 +62,8 @@ fn a_disturbed_run_and_an_unsafe_one_get_a_reason_and_no_advice() {
 #[test]
 fn late_generator_suppresses_all_other_advice() {
     let mut results = with_metric("achieved_over_offered", 0.5);
-    results.rows[0].metrics.push(metric("messages_per_commit_over_floor", 9.0));
-    results.rows[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
+    results.results[0].metrics.push(metric("messages_per_commit_over_floor", 9.0));
+    results.results[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
     let advice = advice_on(&results);
     let rules: Vec<&str> = advice.recommendations.iter().map(|one| one.rule.as_str()).collect();
     assert_eq!(rules, [GENERATOR_LIMITED]);
@@ -75,24 +73,24 @@ fn late_generator_suppresses_all_other_advice() {
 #[test]
 fn exhausted_cpu_quota_is_reported_instead_of_run_delay() {
     let mut run = with_metric("throttled_share", 0.4);
-    run.rows[0].metrics.push(metric("run_delay_ratio", 0.5));
-    let seen = |run: &Run| {
+    run.results[0].metrics.push(metric("run_delay_ratio", 0.5));
+    let seen = |run: &RunResults| {
         let symptoms = advice_on(run).symptoms.into_iter();
         symptoms.map(|one| (one.bottleneck.resource, one.bottleneck.evidence)).collect::<Vec<_>>()
     };
     let reason = "the CPU quota was used up in 40 % of its periods, and all threads waited for the next one";
     assert_eq!(seen(&run), [(Resource::Cpu, reason.to_string())]);
-    run.rows[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
+    run.results[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
     assert_eq!(seen(&run), [(Resource::Cpu, reason.to_string())]);
 }
 
 #[test]
 fn timeout_below_entry_transfer_time_explains_a_disturbed_run() {
     let mut results = with_metric("achieved_over_offered", 0.5);
-    let result = &mut results.rows[0];
+    let result = &mut results.results[0];
     result.disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
-    result.plan.payload_bytes = 1_048_576;
-    result.plan.network.bandwidth_bytes_per_s = Some(1.5e6);
+    result.scenario.payload_bytes = 1_048_576;
+    result.scenario.network.bandwidth_bytes_per_s = Some(1.5e6);
     set_timing(result, [50.0, 300.0, 600.0]);
     result.conduct = Some(ClusterConduct {
         view_changes: 33,
@@ -114,11 +112,11 @@ fn timeout_below_entry_transfer_time_explains_a_disturbed_run() {
 fn time_outs_are_blamed_for_a_failure_only_where_nothing_was_served() {
     let failed = |reason: &str| {
         let mut results = files::sample_run();
-        results.rows.truncate(1);
-        let result = &mut results.rows[0];
+        results.results.truncate(1);
+        let result = &mut results.results[0];
         result.outcome = Outcome::Failed { reason: reason.into() };
         set_timing(result, [20.0, 60.0, 120.0]);
-        result.plan.network.delay_ms = 100.0;
+        result.scenario.network.delay_ms = 100.0;
         advice_on(&results).recommendations
     };
     for begin in NOT_SERVED {
@@ -130,33 +128,34 @@ fn time_outs_are_blamed_for_a_failure_only_where_nothing_was_served() {
 
 #[test]
 fn served_nothing_flag_works_with_any_failure_message() {
-    let mut row = files::sample_run().rows.remove(0);
+    let mut row = files::sample_run().results.remove(0);
     row.outcome = Outcome::Failed { reason: "in other words".into() };
     set_timing(&mut row, [20.0, 60.0, 120.0]);
-    row.plan.network.delay_ms = 100.0;
+    row.scenario.network.delay_ms = 100.0;
     for served_nothing in [false, true] {
-        let advice = advise(&[Row { served_nothing, ..row.clone() }], |_| None, &Background::default());
+        let advice =
+            advise(&[ScenarioResult { served_nothing, ..row.clone() }], |_| None, &Background::default());
         assert_eq!(advice.recommendations.len(), usize::from(served_nothing));
     }
 }
 
 /// Sets the heartbeat interval and election timeouts of a result and its scenario.
-fn set_timing(row: &mut Row, [heartbeat_ms, election_min_ms, election_max_ms]: [f64; 3]) {
-    row.plan.timing = Some(TimingConfig { heartbeat_ms, election_min_ms, election_max_ms });
+fn set_timing(row: &mut ScenarioResult, [heartbeat_ms, election_min_ms, election_max_ms]: [f64; 3]) {
+    row.scenario.timing = Some(TimingConfig { heartbeat_ms, election_min_ms, election_max_ms });
     row.timing = TimingUsed { heartbeat_ms, election_min_ms, election_max_ms };
 }
 
 /// Returns a fault scenario's result in which a leader crash caused an outage of 5 s. It has the given link delay, and
 /// no record of the cluster's conduct.
-fn leader_crash_results(one_way_ms: f64) -> Run {
+fn leader_crash_results(one_way_ms: f64) -> RunResults {
     let mut results = files::sample_run();
-    results.rows.truncate(1);
-    let result = &mut results.rows[0];
+    results.results.truncate(1);
+    let result = &mut results.results[0];
     set_timing(result, [50.0, 4_000.0, 8_000.0]);
-    result.plan.network.delay_ms = one_way_ms;
+    result.scenario.network.delay_ms = one_way_ms;
     let crash = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\n\
                  measure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }";
-    result.plan.work = Plans::parse("test", crash).unwrap().all.remove(0).work;
+    result.scenario.work = Scenarios::parse("test", crash).unwrap().all.remove(0).work;
     let mut fault = FaultResult::empty("crash_leader".into(), true);
     fault.metrics.push(metric("unavailability_ns", 5e9));
     result.faults.push(fault);
@@ -173,15 +172,15 @@ fn timeout_is_too_slow_only_relative_to_link_delay() {
     assert_eq!(rules(150.0), [""; 0], "4 s are fewer than twenty round trips");
     // A server with its own timeouts, which neither a setting nor the scenario can change.
     let mut results = leader_crash_results(0.0);
-    results.rows[0].plan.timing = None;
+    results.results[0].scenario.timing = None;
     assert_eq!(advice_on(&results).recommendations, []);
 }
 
 /// Returns results for two topologies, with these ratios of messages per commit to the floor.
-pub(crate) fn two_topology_results(over_floor: [f64; 2]) -> Run {
+pub(crate) fn two_topology_results(over_floor: [f64; 2]) -> RunResults {
     let mut results = files::sample_run();
-    results.rows.truncate(1);
-    let result = &mut results.rows[0];
+    results.results.truncate(1);
+    let result = &mut results.results[0];
     result.metrics.clear();
     let cells = ["lan", "wan3"].iter().zip(over_floor).map(|(topology, over)| ExactCell {
         topology: topology.to_string(),
@@ -193,7 +192,7 @@ pub(crate) fn two_topology_results(over_floor: [f64; 2]) -> Run {
         conduct: None,
     });
     result.exact = Some(ExactResult { cells: cells.collect(), ..ExactResult::default() });
-    result.plan.work = Work::Exact(ExactPlan {
+    result.scenario.work = Work::Exact(ExactPlan {
         topologies: vec!["lan".into(), "wan3".into()],
         replicas: vec![1, 3],
         clients: vec![1, 16],
@@ -204,13 +203,13 @@ pub(crate) fn two_topology_results(over_floor: [f64; 2]) -> Run {
 
 #[test]
 fn advice_is_about_the_combination_in_which_it_matters_most() {
-    let cell = |run: &Run| advice_on(run).recommendations[0].cell.clone().unwrap();
+    let cell = |run: &RunResults| advice_on(run).recommendations[0].cell.clone().unwrap();
     let wan = Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) };
     assert_eq!(cell(&two_topology_results([4.0, 9.0])), wan);
     assert_eq!(cell(&two_topology_results([9.0, 4.0])).topology, "lan");
     // For a failed run, the advice names the combination in which the timeouts become too short first.
     let mut failed = two_topology_results([1.0, 1.0]);
-    let result = &mut failed.rows[0];
+    let result = &mut failed.results[0];
     result.exact = None;
     result.outcome = Outcome::Failed { reason: format!("{} 600 s", NOT_SERVED[0]) };
     set_timing(result, [5.0, 10.0, 20.0]);

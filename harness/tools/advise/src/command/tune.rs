@@ -10,7 +10,7 @@ use crate::tune::{
 };
 use clap::Args;
 use consensus_bench_data::machine;
-use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Step, Steps, Verbosity};
@@ -159,12 +159,13 @@ impl Tune {
         let name = std::slice::from_ref(&self.protocol);
         let set = settings::with_reads(&self.settings, self.reads)?;
         let suite = settings::applied(suite, name, self.settings_file.as_deref(), &set)?;
-        let mut plan =
-            consensus_bench_command::chosen_plans(&self.source.plans()?, &[&self.scenario])?.remove(0);
-        self.cluster.apply(&mut plan);
-        plan.read_percent = plan.read_percent.map(|own| self.reads.unwrap_or(own));
-        self.choose_topology(&mut plan)?;
-        let job = single_job(&suite, plan)?;
+        let mut scenario =
+            consensus_bench_command::chosen_scenarios(&self.source.scenarios()?, &[&self.scenario])?
+                .remove(0);
+        self.cluster.apply(&mut scenario);
+        scenario.read_percent = scenario.read_percent.map(|own| self.reads.unwrap_or(own));
+        self.choose_topology(&mut scenario)?;
+        let job = single_job(&suite, scenario)?;
         self.cluster.check([&job])?;
         check_costs(std::slice::from_ref(&job))?;
         // `--adapt` has no goal. It tracks the response time under an offered rate, as `MinP99` does.
@@ -196,7 +197,7 @@ impl Tune {
             .filter_map(|(flag, is_ineffective, reason)| is_ineffective.then_some((flag, reason)))
     }
 
-    fn choose_topology(&self, chosen: &mut Plan) -> Result<(), Failure> {
+    fn choose_topology(&self, chosen: &mut Scenario) -> Result<(), Failure> {
         let Some(topology) = &self.topology else { return Ok(()) };
         let name = &chosen.name;
         match chosen.work.clone() {
@@ -220,7 +221,7 @@ impl Tune {
         if self.tunable.len() > 1 {
             return Err(Failure::usage("`--adapt` adapts one tunable; name one with `--tunable`"));
         }
-        let rates = if self.rate.is_some() { Vec::new() } else { rates_of_phases(&trial.job.plan) };
+        let rates = if self.rate.is_some() { Vec::new() } else { rates_of_phases(&trial.job.scenario) };
         let options = LiveOptions {
             tunable: self.tunable.first().cloned(),
             target,
@@ -263,7 +264,7 @@ impl Tune {
 
     /// Formats the flags with which `run` measures the tuned scenario. It can change only the rate of phases.
     fn run_flags(&self, trial: &Trial) -> String {
-        let rate = self.rate.filter(|_| !trial.job.plan.phases.is_empty());
+        let rate = self.rate.filter(|_| !trial.job.scenario.phases.is_empty());
         let overrides = Overrides { cluster: self.cluster, rate, ..Overrides::default() };
         self.source.flags() + &overrides.flags()
     }

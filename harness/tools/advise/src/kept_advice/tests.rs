@@ -18,7 +18,7 @@ fn usual_allocations_are_those_of_earlier_runs_with_the_same_settings_and_combin
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let taking = |lan: f64, wan: f64| {
         let mut results = two_topology_results([1.0, 1.0]);
-        let result = &mut results.rows[0];
+        let result = &mut results.results[0];
         let cells = &mut result.exact.as_mut().unwrap().cells;
         for (cell, count) in cells.iter_mut().zip([lan, wan]) {
             let name = "allocations_per_commit";
@@ -27,27 +27,27 @@ fn usual_allocations_are_those_of_earlier_runs_with_the_same_settings_and_combin
         }
         results
     };
-    let swept = |mut run: Run| Row {
+    let swept = |mut run: RunResults| ScenarioResult {
         settings: [("batch".into(), 256.0)].into(),
         variant: vec!["batch=256".into()],
-        ..run.rows.remove(0)
+        ..run.results.remove(0)
     };
     let mut history = History::open(&store.history_path()).unwrap();
     for earlier in ["a", "b", "c"] {
-        let run = Run { run_id: earlier.into(), ..taking(100.0, 400.0) };
-        history.record_at(&run, &run.rows[0], &Retention::default(), 0).unwrap();
+        let run = RunResults { run_id: earlier.into(), ..taking(100.0, 400.0) };
+        history.record_at(&run, &run.results[0], &Retention::default(), 0).unwrap();
         // Neither a later run nor another value of a sweep is usual for that row.
-        history.record_at(&run, &taking(10.0, 40.0).rows[0], &Retention::default(), i64::MAX - 1).unwrap();
+        history.record_at(&run, &taking(10.0, 40.0).results[0], &Retention::default(), i64::MAX - 1).unwrap();
         history.record_at(&run, &swept(taking(10.0, 40.0)), &Retention::default(), 0).unwrap();
     }
-    let found = |now: Run| -> Vec<(String, String)> {
+    let found = |now: RunResults| -> Vec<(String, String)> {
         let background = background_of(home.path(), &now, &store);
-        let found = advise(&now.rows, |_| None, &background).recommendations.into_iter();
+        let found = advise(&now.results, |_| None, &background).recommendations.into_iter();
         found.map(|one| (one.rule, one.cell.unwrap().topology)).collect()
     };
     assert_eq!(found(taking(300.0, 400.0)), [("allocation-heavy".to_string(), "lan".to_string())]);
     let mut sweep = taking(100.0, 400.0);
-    sweep.rows.push(swept(taking(10.0, 40.0)));
+    sweep.results.push(swept(taking(10.0, 40.0)));
     assert_eq!(found(sweep), []);
 }
 
@@ -56,9 +56,9 @@ fn profiles_supply_code_locations_as_evidence() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let run = files::sample_run();
-    let result = &run.rows[0];
+    let result = &run.results[0];
     let profiled = ProfiledWorkload {
-        scenario: result.plan.name.clone(),
+        scenario: result.scenario.name.clone(),
         protocol: result.protocol.clone(),
         settings: result.settings.clone(),
         ..ProfiledWorkload::default()
@@ -121,7 +121,7 @@ fn profiles_supply_code_locations_as_evidence() {
 fn advice_is_kept_with_its_version() {
     let folder = tempfile::tempdir().unwrap();
     assert_eq!(read(folder.path()).unwrap(), None);
-    let advice = advise(&two_topology_results([9.0, 1.0]).rows, |_| None, &Background::default());
+    let advice = advise(&two_topology_results([9.0, 1.0]).results, |_| None, &Background::default());
     assert!(!advice.recommendations.is_empty());
     write(folder.path(), &advice).unwrap();
     assert_eq!(read(folder.path()).unwrap().as_ref(), Some(&advice));
@@ -139,7 +139,7 @@ fn advice_is_kept_with_its_version() {
 #[test]
 fn stored_verdict_on_disturbed_blocks_becomes_inconclusive() {
     let folder = tempfile::tempdir().unwrap();
-    let mut advice = advise(&two_topology_results([9.0, 1.0]).rows, |_| None, &Background::default());
+    let mut advice = advise(&two_topology_results([9.0, 1.0]).results, |_| None, &Background::default());
     let effect = Effect {
         metric: "cpu_ns_per_commit".into(),
         ratio: 0.906,

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::measured::enter_trial;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Cell, Change, Recommendation, Status};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_data::results::{Cell, Change, Recommendation, ScenarioResult, Status};
+use consensus_bench_data::scenario::{ExactPlan, Work};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_paired::MIN_PAIRS;
 use consensus_bench_run::job::Job;
@@ -100,14 +98,14 @@ fn trial_status(found: &SideBySide) -> Status {
     }
 }
 
-/// Returns the job that a row was measured with, or `None` if the suite has no such protocol. Its plan is reduced to the
+/// Returns the job that a row was measured with, or `None` if the suite has no such protocol. Its scenario is reduced to the
 /// combination in `cell`, because a trial of another one would not test the advice.
-pub fn job_of_row(row: &Row, cell: Option<&Cell>, suite: &Suite, limits: Limits) -> Option<Job> {
-    let mut plan = row.plan.clone();
-    if let (Work::Exact(exact), Some(cell)) = (&mut plan.work, cell) {
+pub fn job_of_row(row: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limits: Limits) -> Option<Job> {
+    let mut scenario = row.scenario.clone();
+    if let (Work::Exact(exact), Some(cell)) = (&mut scenario.work, cell) {
         restrict_to_cell(exact, cell);
     }
-    Some(Job { settings: row.settings.clone(), ..job_of(suite.get(&row.protocol).ok()?, &plan, limits) })
+    Some(Job { settings: row.settings.clone(), ..job_of(suite.get(&row.protocol).ok()?, &scenario, limits) })
 }
 
 /// Reduces a plan to one combination.
@@ -198,10 +196,10 @@ mod tests {
         };
         let one = |load| {
             let cell = Cell { topology: "planet13".into(), replicas: 13, load };
-            let mut plan = whole.clone();
-            restrict_to_cell(&mut plan, &cell);
-            assert_eq!((plan.topologies, plan.replicas), (vec!["planet13".to_string()], vec![13]));
-            (plan.clients, plan.rates_per_s, goal_of("group-commit-off", Some(&cell)))
+            let mut scenario = whole.clone();
+            restrict_to_cell(&mut scenario, &cell);
+            assert_eq!((scenario.topologies, scenario.replicas), (vec!["planet13".to_string()], vec![13]));
+            (scenario.clients, scenario.rates_per_s, goal_of("group-commit-off", Some(&cell)))
         };
         assert_eq!(one(CellLoad::Clients(1)), (vec![1], vec![], Some(Goal::MaxThroughput)));
         assert_eq!(one(CellLoad::RatePerS(200.0)), (vec![1, 64], vec![200.0], Some(Goal::MinP99)));

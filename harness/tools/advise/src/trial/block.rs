@@ -27,7 +27,7 @@ pub(super) fn sample_closed_loop(
     length: Duration,
     folder: &Path,
 ) -> Result<Sample, RunError> {
-    let closed = launch_serving(job, &job.plan, folder)?;
+    let closed = launch_serving(job, &job.scenario, folder)?;
     let limit = length * BLOCK_TIMEOUT_FACTOR + job.limits.grace;
     let pilot =
         BlockShape { limit, ..BlockShape::round(clients, clients as u64 * PILOT_COMMANDS_PER_CLIENT) };

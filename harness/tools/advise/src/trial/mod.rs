@@ -30,11 +30,9 @@ mod virtual_block;
 #[cfg(test)]
 mod tests;
 
-use std::borrow::Cow;
 use std::time::Duration;
 
-use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_owned::Temporary;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::RunError;
@@ -111,12 +109,6 @@ pub fn simulation_of(trial: &Trial, seed: u64) -> Result<SimulationSpec, RunErro
     virtual_block::spec(trial, &trial.job, seed)
 }
 
-impl ToInner<Trial> for Trial {
-    fn to_inner(&self) -> Cow<'_, Trial> {
-        Cow::Borrowed(self)
-    }
-}
-
 impl Trial {
     /// Creates a trial with the scenario's own load.
     ///
@@ -124,9 +116,9 @@ impl Trial {
     /// or a virtual-time plan. Other goals use the rate of the measured phase or the plan's first rate, and a closed
     /// loop if there is no rate.
     pub fn of(job: Job, goal: Goal) -> Trial {
-        let job = job.with_plan(with_sweep_size(job.plan.clone()));
-        let scenario = &job.plan;
-        let work = job.plan.work.clone();
+        let job = job.with_scenario(with_sweep_size(job.scenario.clone()));
+        let scenario = &job.scenario;
+        let work = job.scenario.work.clone();
         let clients = match &work {
             Work::Exact(plan) => plan.clients.iter().copied().max(),
             _ => None,
@@ -149,12 +141,12 @@ impl Trial {
             Work::Exact(plan) => plan.replicas.first().copied(),
             _ => None,
         };
-        planned.unwrap_or(self.job.plan.replicas)
+        planned.unwrap_or(self.job.scenario.replicas)
     }
 
     /// Describes the cluster's network and size, as in `wan5, 5 replicas` or `channel, 20 ms one way, 3 replicas`.
     pub fn place(&self) -> String {
-        let scenario = &self.job.plan;
+        let scenario = &self.job.scenario;
         let delay_ms = scenario.network.delay_ms;
         let links = match &self.work() {
             Work::Exact(plan) => plan.topologies.first().cloned(),
@@ -176,7 +168,7 @@ impl Trial {
     }
 
     fn work(&self) -> Work {
-        self.job.plan.work.clone()
+        self.job.scenario.work.clone()
     }
 
     /// Checks that the trial can run. A trial measures one cluster on one topology, under a load without faults.
@@ -232,7 +224,7 @@ impl Trial {
     /// Measures one block on a fresh cluster with this seed. In real time the block lasts about `length`. In virtual
     /// time it runs the scenario's number of commands.
     ///
-    /// Invalid settings, and a cluster that does not commit with them, result in a [`TrialError::Run`].
+    /// Invalid settings, and a cluster that does not commit with them, result in a [`TrialError::RunResults`].
     pub fn block(&self, settings: &SettingValues, length: Duration, seed: u64) -> Result<Sample, TrialError> {
         if consensus_bench_load::interrupt::requested() {
             return Err(TrialError::Interrupted);
@@ -242,8 +234,8 @@ impl Trial {
             return Ok(virtual_block::measure(self, &job, seed)?);
         }
         let folder = Temporary::folder().map_err(TrialError::Folder)?;
-        let scenario = Plan { seed, ..job.plan.clone() };
-        let job = job.with_plan(scenario);
+        let scenario = Scenario { seed, ..job.scenario.clone() };
+        let job = job.with_scenario(scenario);
         let found = match self.load {
             LoadKind::Closed { clients } => block::sample_closed_loop(&job, clients, length, folder.path()),
             LoadKind::Open { rate_per_s } => block::sample_open_loop(&job, rate_per_s, length, folder.path()),

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::measured::MedianShift;
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::results::{Better, Effect};
 use consensus_bench_paired::{BASE, HEAD, order};
 use consensus_bench_run::job::Job;
@@ -40,8 +39,7 @@ impl Default for TrialLength {
 impl TrialLength {
     /// Returns the default length for a job. Servers get longer blocks, because they commit less in the same time and
     /// take seconds to start anyway.
-    pub fn of(job: &impl ToInner<Job>) -> Self {
-        let job = &*job.to_inner();
+    pub fn of(job: &Job) -> Self {
         let usual = TrialLength::default();
         if is_server(&*job.protocol) { TrialLength { block: 4 * usual.block, ..usual } } else { usual }
     }

@@ -1,7 +1,6 @@
 use std::sync::Arc;
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::scenario::{ExactPlan, FaultPlan, Phase, PhaseKind};
+use consensus_bench_data::scenario::{ExactPlan, FaultPlan, Phase, PhaseKind, Work};
 use consensus_bench_run::run::Limits;
 use protocol_core::{Descriptor, Family, Protocol, Tunable};
 
@@ -22,7 +21,7 @@ impl Protocol for DescriptorOnly {
     }
 }
 
-pub(super) fn trial(order: Order, scenario: Plan, goal: Goal) -> Trial {
+pub(super) fn trial(order: Order, scenario: Scenario, goal: Goal) -> Trial {
     let protocol = Arc::new(DescriptorOnly(order));
     let settings = SettingValues::new();
     let name = "described".into();
@@ -30,7 +29,7 @@ pub(super) fn trial(order: Order, scenario: Plan, goal: Goal) -> Trial {
         Job {
             name,
             protocol,
-            plan: scenario,
+            scenario: scenario,
             settings,
             limits: Limits::default(),
             variant: Vec::new(),
@@ -40,15 +39,15 @@ pub(super) fn trial(order: Order, scenario: Plan, goal: Goal) -> Trial {
     )
 }
 
-pub(super) fn open_loop_scenario() -> Plan {
+pub(super) fn open_loop_scenario() -> Scenario {
     let phase = |kind, rate_per_s| Phase { kind, duration_s: 1.0, requests: None, rate_per_s, ramp: None };
     let phases = vec![phase(PhaseKind::WarmUp, 10.0), phase(PhaseKind::Steady, 700.0)];
-    Plan { phases, clients: 9, ..Plan::named("s") }
+    Scenario { phases, clients: 9, ..Scenario::named("s") }
 }
 
-fn virtual_scenario(rates_per_s: Vec<f64>) -> Plan {
+fn virtual_scenario(rates_per_s: Vec<f64>) -> Scenario {
     let plan = ExactPlan { rates_per_s, clients: vec![1, 32, 8], ..ExactPlan::default() };
-    Plan { work: Work::Exact(plan), ..Plan::named("s") }
+    Scenario { work: Work::Exact(plan), ..Scenario::named("s") }
 }
 
 fn set(name: &str, value: f64) -> SettingValues {
@@ -75,7 +74,7 @@ fn unsuitable_scenarios_are_refused() {
     assert!(trial(Order::Set, open_loop_scenario(), Goal::MinP99).check().is_ok());
     let faults =
         FaultPlan { rate_per_s: 1.0, before_s: 1.0, for_s: 1.0, after_s: 1.0, cycles: 1, faults: Vec::new() };
-    let faulty = Plan { work: faults.into(), ..Plan::named("f") };
+    let faulty = Scenario { work: faults.into(), ..Scenario::named("f") };
     let error = trial(Order::Total, faulty, Goal::MinP99).check().unwrap_err().to_string();
     assert!(error.starts_with("f/described: a trial measures a load without faults"), "{error}");
 }
@@ -88,7 +87,7 @@ fn plan_must_have_one_topology_and_one_size() {
             replicas: replicas.to_vec(),
             ..ExactPlan::default()
         };
-        let scenario = Plan { work: Work::Exact(plan), ..Plan::named("wan") };
+        let scenario = Scenario { work: Work::Exact(plan), ..Scenario::named("wan") };
         trial(Order::Total, scenario, Goal::MinP99)
     };
     let refused = |topologies, replicas| planned(topologies, replicas).check().unwrap_err().to_string();
@@ -99,14 +98,14 @@ fn plan_must_have_one_topology_and_one_size() {
     let one = planned(&["wan5"], &[13]);
     assert!(one.check().is_ok());
     assert_eq!((one.place().as_str(), one.replicas()), ("wan5, 13 replicas", 13));
-    let mut scenario = Plan { replicas: 7, ..Plan::named("real") };
+    let mut scenario = Scenario { replicas: 7, ..Scenario::named("real") };
     scenario.network.delay_ms = 20.0;
     assert_eq!(trial(Order::Total, scenario, Goal::MinP99).place(), "channel, 20 ms one way, 7 replicas");
 }
 
 #[test]
 fn every_built_in_scenario_is_tried_as_it_is_or_refused() {
-    for scenario in consensus_bench_data::plan::Plans::of_profile("quick").unwrap().all {
+    for scenario in consensus_bench_data::scenario::Scenarios::of_profile("quick").unwrap().all {
         let name = scenario.name.clone();
         let is_one_load = ["load", "stress", "throughput", "durable", "fixed_work", "latency", "resources"]
             .iter()
@@ -124,7 +123,7 @@ fn a_sweep_is_tried_at_its_own_size_and_clients() {
         clients: vec![2, 16],
         ..Default::default()
     };
-    let scenario = Plan { work: Work::Scalability(sweep), ..Plan::named("s") };
+    let scenario = Scenario { work: Work::Scalability(sweep), ..Scenario::named("s") };
     let trial = trial(Order::Total, scenario, Goal::MaxThroughput);
     assert!(trial.check().is_ok());
     assert_eq!((trial.replicas(), trial.load), (7, LoadKind::Closed { clients: 16 }));

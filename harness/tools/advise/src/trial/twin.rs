@@ -1,8 +1,7 @@
 //! The *twin* of a real-time scenario: the same cluster, links and load in virtual time, with this machine's costs if
 //! they were measured. A simulated result is only an estimate, and has to be confirmed in real time.
 
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_data::scenario::{ExactPlan, Scenario, Work};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::RunError;
 use consensus_bench_stats::Spread;
@@ -36,7 +35,7 @@ const WARM_UP_COMMITS: u64 = 200;
 #[derive(Clone, Debug, PartialEq)]
 pub struct TwinCosts {
     /// The real-time scenario that the twin simulates.
-    scenario: Plan,
+    scenario: Scenario,
     /// The machine's calibration, or `None` to use the [`NOMINAL`] costs.
     calibration: Option<Calibration>,
 }
@@ -48,7 +47,7 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
         return None;
     }
     let calibration = calibration.filter(|known| known.of(&trial.job.name).is_ok()).cloned();
-    let scenario = trial.job.plan.clone();
+    let scenario = trial.job.scenario.clone();
     let clients = match trial.load {
         LoadKind::Closed { clients } => clients,
         LoadKind::Open { .. } => 1,
@@ -63,10 +62,10 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
         recovery: false,
         ..ExactPlan::default()
     };
-    let mut simulated = Plan { phases: Vec::new(), ..scenario.clone() };
+    let mut simulated = Scenario { phases: Vec::new(), ..scenario.clone() };
     simulated.work = Work::Exact(plan);
     Some(Trial {
-        job: trial.job.with_plan(simulated),
+        job: trial.job.with_scenario(simulated),
         goal: trial.goal,
         load: trial.load,
         target: trial.target,
@@ -76,7 +75,7 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
 
 impl TwinCosts {
     /// Returns the real-time scenario.
-    pub fn scenario(&self) -> &Plan {
+    pub fn scenario(&self) -> &Scenario {
         &self.scenario
     }
 

@@ -1,7 +1,6 @@
 //! Measures a block in virtual time: the scenario's number of commands, on its first topology and cluster size.
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_data::scenario::{ExactPlan, Work};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop, simulation_spec};
 use protocol_core::{Costs, SimulationSpec};
@@ -17,7 +16,7 @@ pub(super) fn measure(trial: &Trial, job: &Job, seed: u64) -> Result<Sample, Run
 fn measure_on_this_thread(trial: &Trial, job: &Job, seed: u64) -> Result<Sample, RunError> {
     let plan = exact_plan(job)?;
     let spec = spec(trial, job, seed)?;
-    let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
+    let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.scenario.payload_bytes)?;
     cluster.closed(1, plan.warm_up_commits.max(1))?;
     let before = cluster.observe();
     let sent_before = cluster.sent();
@@ -28,10 +27,10 @@ fn measure_on_this_thread(trial: &Trial, job: &Job, seed: u64) -> Result<Sample,
             cluster.closed(clients, plan.closed_loop_requests(clients))?
         }
         LoadKind::Open { rate_per_s } => cluster.open(&VirtualOpenLoop {
-            arrivals: job.plan.arrivals,
+            arrivals: job.scenario.arrivals,
             rate_per_s,
             duration_s: plan.commits as f64 / rate_per_s,
-            timeout: job.plan.timeout(),
+            timeout: job.scenario.timeout(),
             seed,
             lateness: trial.costs.as_ref().and_then(|costs| costs.generator_lateness()),
         }),
@@ -63,19 +62,19 @@ fn measure_on_this_thread(trial: &Trial, job: &Job, seed: u64) -> Result<Sample,
 pub fn spec(trial: &Trial, job: &Job, seed: u64) -> Result<SimulationSpec, RunError> {
     match &trial.costs {
         Some(costs) => costs.spec(job, seed),
-        None => spec_of_plan(job, &exact_plan(job)?, seed),
+        None => spec_of_scenario(job, &exact_plan(job)?, seed),
     }
 }
 
 fn exact_plan(job: &Job) -> Result<ExactPlan, RunError> {
-    match job.plan.work.clone() {
+    match job.scenario.work.clone() {
         Work::Exact(plan) => Ok(plan),
         _ => Err(RunError::Failed("this scenario has no load in virtual time".into())),
     }
 }
 
 /// Returns the simulated cluster for a plan's first topology and size.
-fn spec_of_plan(job: &Job, plan: &ExactPlan, seed: u64) -> Result<SimulationSpec, RunError> {
+fn spec_of_scenario(job: &Job, plan: &ExactPlan, seed: u64) -> Result<SimulationSpec, RunError> {
     let first = |what: &str| RunError::Failed(format!("the scenario's plan lists no {what}"));
     let topology = plan.topologies.first().ok_or_else(|| first("topologies"))?;
     let replicas = *plan.replicas.first().ok_or_else(|| first("replicas"))?;

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use crate::measured::MedianShift;
-use consensus_bench_data::results::{Better, Effect};
+use consensus_bench_data::results::Better;
 
 use super::search::MISSED_TARGET_PENALTY;
 use super::{Finalist, Proposal, ProposedSetting, Space, TuneError, TuneOptions, Tuning};
@@ -164,25 +164,14 @@ impl Confirmer<'_> {
             let from = self.trial.in_force(&none, name).unwrap_or(f64::NAN);
             ProposedSetting { name: name.clone(), from, to }
         });
+        let price = if found.verdict == TrialVerdict::Better { found.price() } else { Vec::new() };
         Finalist {
             changes: changes.collect(),
             expected: proposal.expected,
             verdict: found.verdict.clone(),
-            effect: found
-                .effect
-                .clone()
-                .map(|effect| Effect { basis: with_price(&effect.basis, found), ..effect }),
+            effect: found.effect.clone(),
+            price: price.iter().map(MedianShift::describe).collect(),
         }
-    }
-}
-
-/// Returns the basis of a gain, followed by its price if it has one. [`Finalist`] is a released type and has no other
-/// field for the price.
-fn with_price(basis: &str, found: &SideBySide) -> String {
-    let price: Vec<_> = found.price().iter().map(MedianShift::describe).collect();
-    match found.verdict == TrialVerdict::Better && !price.is_empty() {
-        true => format!("{basis}; a trade-off: {}", price.join(", ")),
-        false => basis.into(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The options of an adaptation, and its adapted run in the released form.
+//! The options of an adaptation, and its adapted run.
 
 use std::fmt::{Display, Formatter};
 
@@ -94,7 +94,7 @@ impl LiveRun {
         let held = last.iter().filter(|interval| interval.holds(target.below_ns)).count();
         LiveRun {
             protocol: trial.job.name.clone(),
-            scenario: trial.job.plan.name.clone(),
+            scenario: trial.job.scenario.name.clone(),
             place: trial.place(),
             tunable: tunable.into(),
             target: target.to_string(),

@@ -131,6 +131,9 @@ pub struct Finalist {
     pub verdict: TrialVerdict,
     /// The effect on the goal's metric, if enough blocks committed.
     pub effect: Option<Effect>,
+    /// The other metrics that a confirmed gain makes worse, each as in `p50 20.0 µs → 550 µs`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub price: Vec<String>,
 }
 
 /// The results of a tuning.
@@ -210,7 +213,7 @@ pub fn tune(
     let (space, searched) = run_search(trial, simulated.as_ref(), options, known, &mut tried)?;
     let mut tuning = Tuning {
         protocol: trial.job.name.clone(),
-        scenario: trial.job.plan.name.clone(),
+        scenario: trial.job.scenario.name.clone(),
         goal: trial.goal,
         target: trial.target.as_ref().map(P99Target::to_string),
         load: load_kind::in_words(trial.load),

@@ -3,7 +3,6 @@
 //! The levels are discrete because doubling a batch may matter whereas one more command does not, and because settings
 //! that are proposed twice then need to run only once.
 
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::text::offer;
 use protocol_core::{Role, Scale, StorageSpec, Tunable};
@@ -82,15 +81,14 @@ fn offer_tunables(protocol: &str, name: &str, known: &str) -> String {
 
 impl Space {
     /// Returns the space of the named tunables, or of all tunables without a hidden trade-off if `names` is empty.
-    pub fn of(trial: &impl ToInner<Trial>, names: &[String]) -> Result<Space, SpaceError> {
-        let trial = &*trial.to_inner();
+    pub fn of(trial: &Trial, names: &[String]) -> Result<Space, SpaceError> {
         let tunables = trial.job.protocol.descriptor().tunables;
         let known = || tunables.iter().map(|tunable| tunable.name).collect::<Vec<_>>().join(", ");
         let protocol = trial.job.name.clone();
         if let Some(name) = names.iter().find(|name| tunables.iter().all(|tunable| tunable.name != **name)) {
             return Err(SpaceError::Unknown { protocol, name: name.clone(), known: known() });
         }
-        let on_disk = trial.job.plan.storage == StorageConfig::Wal;
+        let on_disk = trial.job.scenario.storage == StorageConfig::Wal;
         let wanted = |tunable: &&Tunable| match names {
             [] => tunable.trades.is_none() && (on_disk || tunable.name != StorageSpec::GROUP_COMMIT.name),
             names => names.iter().any(|name| name == tunable.name),

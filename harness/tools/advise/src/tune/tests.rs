@@ -86,6 +86,7 @@ fn tuning() -> Tuning {
 fn finalist() -> Finalist {
     Finalist {
         expected: Some(0.48),
+        price: Vec::new(),
         changes: vec![ProposedSetting { name: "linger_us".into(), from: 0.0, to: 512.0 }],
         verdict: TrialVerdict::Better,
         effect: Some(Effect {

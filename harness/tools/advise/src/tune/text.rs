@@ -114,5 +114,9 @@ fn describe_finalist(finalist: &Finalist) -> String {
         TrialVerdict::Refused { reason } => format!(" (refused: {reason})"),
         _ => String::new(),
     };
-    format!("{}{effect}{expected}{refused}", changes.join(", "))
+    let price = match finalist.price.as_slice() {
+        [] => String::new(),
+        price => format!("; a trade-off: {}", price.join(", ")),
+    };
+    format!("{}{effect}{price}{expected}{refused}", changes.join(", "))
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::Work;
 use consensus_bench_load::ledger::MIN_SUCCESS_FOR_P99;
 use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_USAGE};
 use consensus_bench_run::run::RunError;
@@ -124,7 +124,9 @@ impl LongBlock {
     fn of(trial: &Trial, usual: Duration) -> LongBlock {
         let mut trial = trial.clone();
         let mut seconds = (usual * LONG_BLOCKS).as_secs_f64();
-        if let (Work::Exact(exact), LoadKind::Open { rate_per_s }) = (&mut trial.job.plan.work, trial.load) {
+        if let (Work::Exact(exact), LoadKind::Open { rate_per_s }) =
+            (&mut trial.job.scenario.work, trial.load)
+        {
             exact.commits = exact.commits.max((rate_per_s * LONG_VIRTUAL_S).min(MAX_VIRTUAL_REQUESTS) as u64);
             seconds = exact.commits as f64 / rate_per_s;
         }
@@ -182,7 +184,7 @@ impl LongBlock {
     }
 
     fn requests(&self, sample: &Sample) -> f64 {
-        match &self.trial.job.plan.work {
+        match &self.trial.job.scenario.work {
             Work::Exact(exact) => exact.commits as f64,
             _ => sample.throughput_per_s * self.seconds,
         }

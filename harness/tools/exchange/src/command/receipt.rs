@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::receipt::{Receipt, digest};
 use clap::Args;
 use consensus_bench_data::files::file_name;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::note;
 use consensus_bench_run::histogram_log::{TAGS, read_encoded};
@@ -36,7 +36,7 @@ impl WriteReceipt {
                 self.run
             )));
         };
-        if !run.complete || run.rows.is_empty() {
+        if !run.complete || run.results.is_empty() {
             return Err(Failure::usage(format!("`{}` did not finish: run it again", self.run)));
         }
         let mut receipt = Receipt::of(run);
@@ -44,9 +44,9 @@ impl WriteReceipt {
         receipt.program =
             store.program_of_run(run).ok().and_then(|path| Some(digest(&std::fs::read(path).ok()?)));
         let folder = folder.or_else(|| store.folder_of(run));
-        for (row, result) in receipt.rows.iter_mut().zip(&run.rows) {
+        for (row, result) in receipt.rows.iter_mut().zip(&run.results) {
             row.histogram = histogram(result, folder.as_deref());
-            if !result.plan.hooks.is_empty() {
+            if !result.scenario.hooks.is_empty() {
                 note!("{}: its hooks are left out", row.id());
             }
         }
@@ -66,7 +66,7 @@ impl WriteReceipt {
 }
 
 /// Returns the encoded response-time histogram of the measured phase, if there is one.
-fn histogram(row: &Row, folder: Option<&Path>) -> Option<String> {
+fn histogram(row: &ScenarioResult, folder: Option<&Path>) -> Option<String> {
     let read = read_encoded(row, folder.unwrap_or(Path::new("")), TAGS[0]);
     read.inspect_err(|error| note!("a histogram is left out: {error}")).ok()?
 }

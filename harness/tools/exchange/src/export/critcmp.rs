@@ -138,7 +138,7 @@ fn benchmark<'a>(baseline: &'a str, number: &ExportedNumber<'a>, time: TimeEstim
         baseline,
         fullname: format!("{baseline}/{full_id}"),
         criterion_benchmark_v1: BenchmarkInfo {
-            group_id: &number.result.plan.name,
+            group_id: &number.result.scenario.name,
             function_id: &number.result.protocol,
             value_str: number.metric.key.name(),
             throughput: time.throughput,

@@ -14,9 +14,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use consensus_bench_data::results::reason_not_to_compare;
-use consensus_bench_data::results::{self, Metric, NumberKind};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{self, Metric, NumberKind, ScenarioResult, reason_not_to_compare};
 use consensus_bench_data::sharing::shared_text;
 use consensus_bench_store::NamedRuns;
 use thiserror::Error;
@@ -94,7 +92,7 @@ pub enum ExportError {
 /// One metric of one row.
 struct ExportedNumber<'a> {
     row: String,
-    result: &'a Row,
+    result: &'a ScenarioResult,
     metric: &'a Metric,
     /// The metric with its kind, such as a value or a bound.
     qualified: results::Number,
@@ -145,7 +143,7 @@ pub fn export(recorded: &NamedRuns, format: ToolFormat, output: &Path) -> Result
 
 /// Returns the metrics of a row that other tools may take for its properties. They would plot and compare a disturbed time
 /// like any other, whatever its mark.
-pub(crate) fn exported_metrics(row: &Row) -> impl Iterator<Item = &Metric> {
+pub(crate) fn exported_metrics(row: &ScenarioResult) -> impl Iterator<Item = &Metric> {
     row.sound_metrics().filter(|metric| !row.is_disturbed_in(metric))
 }
 
@@ -154,12 +152,12 @@ type CollectedNumbers<'a> = (Vec<ExportedNumber<'a>>, Vec<Remark>, Vec<Remark>);
 /// Returns the numbers that may be shown, remarks on the rows and metrics that are left out, and remarks on disturbed
 /// rows.
 fn collect_numbers(recorded: &NamedRuns) -> Result<CollectedNumbers<'_>, ExportError> {
-    let mut rows: BTreeMap<String, &Row> = BTreeMap::new();
+    let mut rows: BTreeMap<String, &ScenarioResult> = BTreeMap::new();
     let mut numbers = Vec::new();
     let mut left_out = Vec::new();
     let mut disturbed = Vec::new();
-    for result in recorded.runs.iter().flat_map(|run| &run.rows) {
-        let row = format!("{}/{}{}", result.plan.name, result.protocol, result.variant_after("/"));
+    for result in recorded.runs.iter().flat_map(|run| &run.results) {
+        let row = format!("{}/{}{}", result.scenario.name, result.protocol, result.variant_after("/"));
         if let Some(reason) = reason_not_to_compare(result) {
             left_out.push(Remark { name: row, reason });
             continue;

@@ -71,10 +71,10 @@ fn format_labels(number: &ExportedNumber, host: Option<&str>) -> String {
     let variant = result.variant.join(" ");
     let disturbed = if result.disturbed.is_empty() { "no" } else { "yes" };
     [
-        ("scenario", result.plan.name.as_str()),
+        ("scenario", result.scenario.name.as_str()),
         ("protocol", &result.protocol),
         ("network", result.network_name()),
-        ("storage", result.plan.storage.name()),
+        ("storage", result.scenario.storage.name()),
         ("disturbed", disturbed),
     ]
     .into_iter()

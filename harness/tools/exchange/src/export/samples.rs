@@ -15,7 +15,7 @@ const KEPT_METRICS: [&str; 5] = [
 
 pub(super) fn recorded() -> NamedRuns {
     let mut run = files::sample_run();
-    for result in &mut run.rows {
+    for result in &mut run.results {
         result.metrics.retain(|metric| KEPT_METRICS.contains(&metric.key.name()));
         result.metrics.push(Metric {
             key: metric::CLIENT_LATENCY_NS_P50.clone(),
@@ -28,6 +28,6 @@ pub(super) fn recorded() -> NamedRuns {
             n: 1,
         });
     }
-    run.rows[1].disturbed = vec!["run delay 3.1 % of wall time".into()];
+    run.results[1].disturbed = vec!["run delay 3.1 % of wall time".into()];
     NamedRuns { name: "main".into(), runs: vec![run] }
 }

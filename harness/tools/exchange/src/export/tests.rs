@@ -68,7 +68,7 @@ fn the_action_gets_a_file_for_either_direction() {
 #[test]
 fn a_direction_without_metrics_has_no_file() {
     let mut recorded = samples::recorded();
-    for result in &mut recorded.runs[0].rows {
+    for result in &mut recorded.runs[0].results {
         result.metrics.retain(|metric| metric.better != Better::Higher);
     }
     let export = exported(&recorded, ToolFormat::ActionBenchmark);
@@ -118,7 +118,7 @@ fn prometheus_gets_a_family_for_each_metric() {
 #[test]
 fn per_host_metrics_have_a_host_label() {
     let mut recorded = samples::recorded();
-    let metrics = &mut recorded.runs[0].rows[0].metrics;
+    let metrics = &mut recorded.runs[0].results[0].metrics;
     let name = metrics[0].key.to_string();
     metrics.push(Metric { key: Key::parse(&format!("{name}@host1")), ..metrics[0].clone() });
     let text = &exported(&recorded, ToolFormat::OpenMetrics).files[0].text;
@@ -135,7 +135,7 @@ fn critcmp_itself_compares_two_exports() {
     let before = samples::recorded();
     let mut after = samples::recorded();
     after.name = "after".into();
-    let slower = after.runs[0].rows[0].metrics.iter_mut().find(|metric| metric.unit == "1/s").unwrap();
+    let slower = after.runs[0].results[0].metrics.iter_mut().find(|metric| metric.unit == "1/s").unwrap();
     for value in [Some(&mut slower.value), slower.lower.as_mut(), slower.upper.as_mut()].into_iter().flatten()
     {
         *value /= 2.0;
@@ -160,9 +160,9 @@ fn critcmp_itself_compares_two_exports() {
 #[test]
 fn unsafe_rows_and_non_finite_numbers_are_left_out() {
     let mut recorded = samples::recorded();
-    recorded.runs[0].rows[0].outcome = Outcome::Unsafe;
-    recorded.runs[0].rows[1].disturbed.clear();
-    recorded.runs[0].rows[1].metrics[0].value = f64::NAN;
+    recorded.runs[0].results[0].outcome = Outcome::Unsafe;
+    recorded.runs[0].results[1].disturbed.clear();
+    recorded.runs[0].results[1].metrics[0].value = f64::NAN;
     for format in ToolFormat::value_variants() {
         let export = exported(&recorded, *format);
         assert!(export.files.iter().all(|file| !file.text.contains("raft-rs")));
@@ -171,7 +171,7 @@ fn unsafe_rows_and_non_finite_numbers_are_left_out() {
         assert_eq!(reported[0], ("high_load/raft-rs", "it violated safety"));
         assert_eq!(reported[1].1, "it is not a finite number");
     }
-    recorded.runs[0].rows[1].safety.checked = false;
+    recorded.runs[0].results[1].safety.checked = false;
     let error = export(&recorded, ToolFormat::Bencher, Path::new("x")).unwrap_err().to_string();
     assert_eq!(error, "no number in `main` can be exported: high_load/raft-rs: it violated safety");
 }
@@ -179,7 +179,7 @@ fn unsafe_rows_and_non_finite_numbers_are_left_out() {
 #[test]
 fn no_format_gets_the_times_of_a_disturbed_row() {
     let mut recorded = samples::recorded();
-    recorded.runs[0].rows.retain(|row| !row.disturbed.is_empty());
+    recorded.runs[0].results.retain(|row| !row.disturbed.is_empty());
     for format in ToolFormat::value_variants() {
         let export = exported(&recorded, *format);
         let text: String = export.files.iter().map(|file| file.text.as_str()).collect();
@@ -206,8 +206,8 @@ proptest! {
         class in prop::sample::select(vec![Class::Exact, Class::Wall]),
     ) {
         let mut recorded = samples::recorded();
-        let result = &mut recorded.runs[0].rows[0];
-        result.plan.name = scenario;
+        let result = &mut recorded.runs[0].results[0];
+        result.scenario.name = scenario;
         result.protocol = protocol;
         let (lower, upper) = interval.unzip();
         let unit = if unit.len() % 2 == 0 { "ns".into() } else { unit };
@@ -238,7 +238,7 @@ proptest! {
 #[test]
 fn a_row_with_many_metrics_is_exported_in_linear_time() {
     let mut recorded = samples::recorded();
-    let metrics = &mut recorded.runs[0].rows[0].metrics;
+    let metrics = &mut recorded.runs[0].results[0].metrics;
     let last = metrics.last().unwrap().clone();
     metrics.extend(
         (0..80_000).map(|number| Metric { key: Key::parse(&format!("own_{number}_ns")), ..last.clone() }),

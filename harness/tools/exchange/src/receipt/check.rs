@@ -154,8 +154,10 @@ impl Receipt {
 
     /// Returns the row of the same protocol and scenario. Among several, the settings decide.
     pub(super) fn matching_row(&self, row: &ReceiptRow) -> Option<&ReceiptRow> {
-        let alike =
-            self.rows.iter().filter(|one| one.protocol == row.protocol && one.plan.name == row.plan.name);
+        let alike = self
+            .rows
+            .iter()
+            .filter(|one| one.protocol == row.protocol && one.scenario.name == row.scenario.name);
         alike.min_by_key(|one| one.settings != row.settings)
     }
 }

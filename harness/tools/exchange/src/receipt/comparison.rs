@@ -1,5 +1,5 @@
 //! Tests whether a new run reproduces a receipt. The new run determines what is compared, so a receipt cannot pass by
-//! omitting a number or by declaring it machine-specific. Only metrics that released versions did not record may be
+//! omitting a number or by declaring it machine-specific. Only metrics that stored receipts lack may be
 //! missing.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -148,7 +148,7 @@ impl Receipt {
                 };
                 if one.is_evidence() {
                     checked.insert(row.id());
-                    checked.extend(one.base.iter().map(|base| format!("{}/{base}", row.plan.name)));
+                    checked.extend(one.base.iter().map(|base| format!("{}/{base}", row.scenario.name)));
                 }
                 numbers.push(one);
             }
@@ -162,7 +162,9 @@ impl Receipt {
         let mut all = BTreeMap::new();
         let Some(row) = row else { return all };
         let rows_of = |protocol: &'a str| {
-            self.rows.iter().filter(move |one| one.protocol == protocol && one.plan.name == row.plan.name)
+            self.rows
+                .iter()
+                .filter(move |one| one.protocol == protocol && one.scenario.name == row.scenario.name)
         };
         let mut note = |key: EntryKey<'a>, kind, value, is_disturbed| {
             let divided = key.1.into_iter().flat_map(|base| rows_of(base).chain([row]));
@@ -222,7 +224,7 @@ fn compare_entries(
     Some(ComparedNumber { row: row.id(), name, base, kind, claimed, found, finding, apart_at_most })
 }
 
-/// Returns whether released versions wrote their receipts without this metric.
+/// Returns whether a stored receipt may lack this metric.
 fn is_absent_from_old_receipts(name: &str) -> bool {
     let key = metric::Key::parse(name);
     let newer = [

@@ -17,8 +17,7 @@ impl Receipt {
     pub fn write(&self, path: &Path) -> Result<(), FileError> {
         let mut content =
             serde_json::to_value(self).map_err(|error| RECEIPT.wrong(path, error.to_string()))?;
-        // An older program without plans would run the scenario without its events. The higher version makes it refuse
-        // the file.
+        // A file has the lowest version that can express it.
         let has_plans = self.rows.iter().any(|row| row.work.is_some());
         content["schema_version"] = if has_plans { RECEIPT.version } else { 1 }.into();
         content[DIGEST_FIELD] = digest_of(content.clone()).into();

@@ -1,23 +1,22 @@
 use std::path::Path;
 
 use super::*;
-use consensus_bench_data::metric;
-use consensus_bench_data::plan::Plans;
-use consensus_bench_data::{files, text};
+use consensus_bench_data::scenario::Scenarios;
+use consensus_bench_data::{files, metric, text};
 
 /// Returns a receipt of two interleaved protocols with these median response times. `messages` is a count of the
 /// second.
 fn receipt(first_ns: f64, second_ns: f64, messages: f64) -> Receipt {
     let mut run = files::sample_run();
-    run.rows.truncate(2);
-    for (result, ns) in run.rows.iter_mut().zip([first_ns, second_ns]) {
-        result.plan = Plans::of_profile("quick").unwrap().all.remove(0);
-        result.plan.phases.retain(|phase| phase.ramp.is_none());
+    run.results.truncate(2);
+    for (result, ns) in run.results.iter_mut().zip([first_ns, second_ns]) {
+        result.scenario = Scenarios::of_profile("quick").unwrap().all.remove(0);
+        result.scenario.phases.retain(|phase| phase.ramp.is_none());
         result.disturbed.clear();
         result.metrics =
             vec![Metric::measured(metric::RESPONSE_NS_P50, ns, Some((0.98 * ns, 1.02 * ns)), 100)];
     }
-    run.rows[1].metrics.push(Metric::exact(metric::MESSAGES_PER_READ, messages));
+    run.results[1].metrics.push(Metric::exact(metric::MESSAGES_PER_READ, messages));
     Receipt::of(&run)
 }
 
@@ -217,7 +216,7 @@ fn ratios_agree_only_where_the_margin_is_ruled_out() {
 /// 300 to 600 ms.
 fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
     let mut run = files::sample_run();
-    run.rows.truncate(1);
+    run.results.truncate(1);
     let cycle = |outage_ms: &u64| {
         let cycle = serde_json::json!({
             "replicas": [0], "fault_ns": fault_ms * 1_000_000, "rate_before_per_s": 100.0,
@@ -226,13 +225,13 @@ fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
         });
         serde_json::from_value(cycle).unwrap()
     };
-    let result = &mut run.rows[0];
+    let result = &mut run.results[0];
     result.timing.election_min_ms = 300.0;
     result.timing.election_max_ms = 600.0;
     result.metrics.clear();
     let crash = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\n\
                  measure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }";
-    result.plan.work = Plans::parse("test", crash).unwrap().all.remove(0).work;
+    result.scenario.work = Scenarios::parse("test", crash).unwrap().all.remove(0).work;
     result.faults = vec![consensus_bench_data::results::FaultResult::empty("crash_leader".into(), true)];
     result.faults[0].cycles = outages_ms.iter().map(cycle).collect();
     Receipt::of(&run)
@@ -268,15 +267,15 @@ fn receipt_contains_no_absolute_path() {
     run.manifest.topologies =
         maps.map(|path| (path.into(), consensus_bench_data::topology::built_in("lan").unwrap())).into();
     let measure = serde_json::json!({ "kind": "exact", "topologies": maps });
-    run.rows[0].plan.work = serde_json::from_value(measure).unwrap();
-    run.rows[0].outcome = Outcome::Failed { reason: "`/home/ann/run/replica-0.wal`: 5 MB/s".into() };
-    run.rows[0].disturbed = vec!["see /home/ann/log".into()];
+    run.results[0].scenario.work = serde_json::from_value(measure).unwrap();
+    run.results[0].outcome = Outcome::Failed { reason: "`/home/ann/run/replica-0.wal`: 5 MB/s".into() };
+    run.results[0].disturbed = vec!["see /home/ann/log".into()];
     let mut receipt = Receipt::of(&run);
     assert!(!written(&receipt).1.contains("/home"));
     assert_eq!(receipt.manifest.command, ["suite"]);
     assert_eq!(receipt.rows[0].outcome, Outcome::Failed { reason: "`replica-0.wal`: 5 MB/s".into() });
     assert_eq!(receipt.manifest.topologies.keys().collect::<Vec<_>>(), ["1/map.toml", "2/map.toml"]);
-    assert_eq!(receipt.rows[0].plan.work.topologies_mut(), ["1/map.toml", "2/map.toml"]);
+    assert_eq!(receipt.rows[0].scenario.work.topologies_mut(), ["1/map.toml", "2/map.toml"]);
 }
 
 #[test]
@@ -301,7 +300,7 @@ fn files_of_other_kinds_are_not_taken_for_later_versions() {
         Receipt::read(file.path()).unwrap_err().to_string()
     };
     let run = files::sample_run();
-    let run = Run { schema_version: consensus_bench_data::results::SCHEMA_VERSION, ..run };
+    let run = RunResults { schema_version: consensus_bench_data::results::SCHEMA_VERSION, ..run };
     for results in [serde_json::to_string(&run).unwrap(), String::from_utf8_lossy(files::SAMPLE).into()] {
         let error = said(&results);
         assert!(error.contains("the results of a run") && error.contains("receipt FILE`"), "{error}");

@@ -6,10 +6,8 @@ use consensus_bench_data::metric;
 use serde::{Deserialize, Serialize};
 
 use super::stored_metric;
-use consensus_bench_data::plan::{Episode, EventKind};
-use consensus_bench_data::results::FaultCycle;
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{FaultKind, FaultTarget};
+use consensus_bench_data::results::{FaultCycle, ScenarioResult};
+use consensus_bench_data::scenario::{Episode, EventKind, FaultKind, FaultTarget};
 
 /// The outage limit in election timeouts. It allows for two failed elections.
 const MAX_OUTAGE_TIMEOUTS: f64 = 3.0;
@@ -25,15 +23,15 @@ pub struct Tally {
 
 /// Returns a row's tallies by fault and question. Rows in virtual time have none, because their exact counts are more
 /// informative.
-pub(super) fn tallies_for(row: &Row) -> BTreeMap<String, Tally> {
+pub(super) fn tallies_for(row: &ScenarioResult) -> BTreeMap<String, Tally> {
     let mut verdicts = BTreeMap::new();
-    if row.plan.work.is_virtual() || !row.safety.checked {
+    if row.scenario.work.is_virtual() || !row.safety.checked {
         return verdicts;
     }
     let window = |name, ms: f64| stored_metric(row, name).map_or(ms * 1e6, |ns| ns.0);
     let shortest_ns = window(metric::ELECTION_WINDOW_NS_MIN, row.timing.election_min_ms);
     let limit_ns = MAX_OUTAGE_TIMEOUTS * window(metric::ELECTION_WINDOW_NS_MAX, row.timing.election_max_ms);
-    let episodes = row.plan.episodes();
+    let episodes = row.scenario.episodes();
     for fault in row.faults.iter().filter(|fault| fault.not_measured.is_none() && !fault.cycles.is_empty()) {
         let mut ask = |question: &str, is_yes: &dyn Fn(&FaultCycle) -> bool| {
             let yes = fault.cycles.iter().filter(|cycle| is_yes(cycle)).count() as u32;

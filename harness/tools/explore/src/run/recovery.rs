@@ -7,7 +7,7 @@ use protocol_core::{CommandId, Fault, IdSet, Observation, Order, ReplicaId};
 
 use super::{BUDGET_PERIOD, OBSERVE_INTERVAL, ScheduleRun};
 use crate::outcome::{ExploreError, Promise};
-use crate::schedule::FaultSchedule;
+use crate::schedule::Schedule;
 use crate::watch::Blame;
 
 /// Virtual time after the last fault within which every replica must have caught up and answer.
@@ -24,7 +24,7 @@ impl ScheduleRun<'_> {
     /// answer new commands. Returns whether the check reached a verdict.
     pub(super) fn check_bare_majority(
         &mut self,
-        schedule: &FaultSchedule,
+        schedule: &Schedule,
         tolerates: impl Fn(usize) -> usize,
     ) -> Result<bool, ExploreError> {
         let byzantine = schedule.byzantine();
@@ -106,7 +106,7 @@ impl ScheduleRun<'_> {
 
     /// Waits at least `least` without sending commands, until all commands have ended and all replicas have caught up.
     /// Records a stall if nothing moves for `RECOVERY_TIMEOUT`.
-    fn wait_idle(&mut self, schedule: &FaultSchedule, least: Duration) -> Result<(), ExploreError> {
+    fn wait_idle(&mut self, schedule: &Schedule, least: Duration) -> Result<(), ExploreError> {
         let began = self.simulation.now();
         self.run_until(began + least)?;
         let mut moved_at = began;
@@ -165,7 +165,7 @@ impl ScheduleRun<'_> {
 
     /// Ends all faults, and waits until the cluster has recovered, first without and then with new commands. Returns
     /// whether the check reached a verdict within the event limit.
-    pub(super) fn recover(&mut self, schedule: &FaultSchedule) -> Result<bool, ExploreError> {
+    pub(super) fn recover(&mut self, schedule: &Schedule) -> Result<bool, ExploreError> {
         self.apply_fault(Fault::Heal)?;
         self.operator.add_all();
         for replica in ReplicaId::all(schedule.replicas) {
@@ -178,7 +178,7 @@ impl ScheduleRun<'_> {
 
     /// Restarts all replicas at the moment at which a write is answered, if the schedule says so and nothing is wrong
     /// yet. They must then restore their logs. Returns whether the check reached a verdict.
-    pub(super) fn restart_all(&mut self, schedule: &FaultSchedule) -> Result<bool, ExploreError> {
+    pub(super) fn restart_all(&mut self, schedule: &Schedule) -> Result<bool, ExploreError> {
         if !schedule.restarts_all() || self.idle_stall.is_some() {
             return Ok(true);
         }
@@ -210,7 +210,7 @@ impl ScheduleRun<'_> {
 
     /// Sends new commands, and waits until they are answered and all replicas have caught up. Returns whether the check
     /// reached a verdict within the event limit.
-    fn probe(&mut self, schedule: &FaultSchedule) -> Result<bool, ExploreError> {
+    fn probe(&mut self, schedule: &Schedule) -> Result<bool, ExploreError> {
         let mut end = self.simulation.now() + (RECOVERY_TIMEOUT - PROBE_DELAY);
         let mut progress = None;
         let mut first_probe = self.submitted;

@@ -5,11 +5,11 @@ use protocol_core::{AppliedLog, IdSet, Observation, ReplicaId, ReplicaStatus};
 
 use super::ScheduleRun;
 use crate::outcome::{Outcome, Promise};
-use crate::schedule::FaultSchedule;
+use crate::schedule::Schedule;
 
 impl ScheduleRun<'_> {
     /// Runs the final checks and returns the outcome. The violations are collected in the watch, not in the outcome.
-    pub(super) fn judge(&mut self, schedule: &FaultSchedule, is_cut_off: bool) -> Outcome {
+    pub(super) fn judge(&mut self, schedule: &Schedule, is_cut_off: bool) -> Outcome {
         self.watch.check_new_steps();
         let mut logs = self.simulation.audit();
         let observation = self.simulation.observe();

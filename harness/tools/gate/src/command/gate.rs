@@ -14,8 +14,9 @@ use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
 use consensus_bench_compare::view;
 use consensus_bench_data::machine;
-use consensus_bench_data::plan::{Plan, Plans};
-use consensus_bench_data::scenario::{self, ScenarioError, StorageConfig, TransportKind};
+use consensus_bench_data::scenario::{
+    self, Scenario, ScenarioError, Scenarios, StorageConfig, TransportKind,
+};
 use consensus_bench_judge::benchmark::{COMMIT, split_row};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{StepLine, Steps};
@@ -25,7 +26,7 @@ use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_store::{Store, git_commit};
 use consensus_bench_table::distinct;
 
-use crate::policy::{Shard, listed_benchmarks, notes_on_rules, with_shard, workspace_policy};
+use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{help, step_line, store, values};
@@ -114,15 +115,15 @@ impl Chosen {
             .iter()
             .filter_map(|name| split_row(name).1)
             .try_for_each(|protocol| suite.get(protocol).map(drop))?;
-        let mut plan = comparison_scenario()?;
-        plan.network.kind = self.network.unwrap_or(plan.network.kind);
-        plan.storage = self.storage.unwrap_or(plan.storage);
+        let mut scenario = comparison_scenario()?;
+        scenario.network.kind = self.network.unwrap_or(scenario.network.kind);
+        scenario.storage = self.storage.unwrap_or(scenario.storage);
         let names = if self.network.is_some() || self.storage.is_some() {
             vec![COMMIT.into()]
         } else {
             self.scenario.clone()
         };
-        Ok(Choice { names, cluster: Some(plan), budget: self.budget })
+        Ok(Choice { names, cluster: Some(scenario), budget: self.budget })
     }
 }
 
@@ -165,7 +166,7 @@ impl Gate {
         prepare_outputs(&self.judging.write)?;
         let store = Store::from_environment(&machine::describe().fingerprint);
         let (policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
-        let policy = with_shard(policy, self.shard);
+        let policy = policy.with_shard(self.shard);
         let tiers = if self.tier.is_empty() { Tier::ALL.to_vec() } else { self.tier.clone() };
         let options = GateOptions {
             tiers,
@@ -208,10 +209,10 @@ impl Gate {
 }
 
 /// Returns the scenario on whose cluster two protocols are compared.
-pub(super) fn comparison_scenario() -> Result<Plan, ScenarioError> {
-    let mut plans = Plans::of_profile(scenario::usual_profile())?.all;
-    let place = plans.iter().position(|plan| plan.name == COMPARISON_SCENARIO).unwrap_or(0);
-    Ok(plans.swap_remove(place))
+pub(super) fn comparison_scenario() -> Result<Scenario, ScenarioError> {
+    let mut scenarios = Scenarios::of_profile(scenario::usual_profile())?.all;
+    let place = scenarios.iter().position(|scenario| scenario.name == COMPARISON_SCENARIO).unwrap_or(0);
+    Ok(scenarios.swap_remove(place))
 }
 
 impl Judging {
@@ -291,7 +292,7 @@ impl Judging {
         let counts =
             report.tiers.iter().find(|tier| tier.tier == Tier::Exact).map_or(&[][..], |tier| &tier.findings);
         report.notes =
-            notes_on_rules(&options.policy, &listed_benchmarks(&options.policy)?, &protocols, counts);
+            options.policy.notes_on_rules(&options.policy.listed_benchmarks()?, &protocols, counts);
         Ok(report)
     }
 

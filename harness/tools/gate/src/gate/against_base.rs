@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use consensus_bench_compare::row_of;
-use consensus_bench_data::results::{Outcome, reason_not_to_compare};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Outcome, ScenarioResult, reason_not_to_compare};
 use consensus_bench_judge::benchmark::{Benchmark, CountedRows};
 use consensus_bench_judge::{Pairing, describe_unsupported, harnesses_differ, removal_finding, row_finding};
 use consensus_bench_paired::ComparisonError;
@@ -125,7 +124,7 @@ impl Gate<'_> {
     pub(super) fn rows_against_base(
         &mut self,
         programs: &CountedPrograms,
-        rows: [Vec<Row>; 2],
+        rows: [Vec<ScenarioResult>; 2],
         progress: &impl Fn(&str),
     ) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
@@ -150,8 +149,8 @@ impl Gate<'_> {
         let mut report = TierReport { findings, notes: head.not_simulated(), ..empty_report(Tier::Exact) };
         let has_other_harness =
             programs.head.as_ref().is_some_and(|head| harnesses_differ([&programs.base, head]));
-        let is_complete = |row: &&Row| reason_not_to_compare(row).is_none();
-        let pairing = |of_head: &Row| {
+        let is_complete = |row: &&ScenarioResult| reason_not_to_compare(row).is_none();
+        let pairing = |of_head: &ScenarioResult| {
             let of_base = base.rows.iter().filter(is_complete).find(|row| row_of(row) == row_of(of_head))?;
             let programs = [Some(programs.base.clone()), programs.head.clone()];
             Some(Pairing::of_rows(CountedRows {

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use consensus_bench_explore::{
-    self as explore, ExploreError, ScheduleParameters, ScheduleSeries, Search, Survey, SweepOptions,
+    self as explore, ExploreError, ScheduleParameters, ScheduleSeries, Search, Survey,
 };
 use consensus_bench_paired::request::{ChildRequest, Schedules};
 use consensus_bench_process::child::{ChildError, ask_within};
@@ -33,7 +33,7 @@ const SCHEDULES_PER_CUT_OFF: u64 = 20;
 /// The timeout for one group of schedules, which normally takes seconds.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// The results of the schedules of one plan.
+/// The results of the schedules of one scenario.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct BatchResult {
     /// The number of schedules that reached a verdict.
@@ -315,9 +315,8 @@ pub fn run_schedules(
     let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
     let plan =
         ScheduleParameters { seed: asked.first_seed, liars: asked.byzantine, ..default_plan(registration) };
-    let sweep = SweepOptions { plan, seeds: asked.count, shrink_budget: SHRINK_BUDGET };
     let search = Search { name: &registration.name, protocol, settings: &settings, plan, series };
-    let Survey { report, undecided, .. } = search.survey(&sweep, &|| ())?;
+    let Survey { report, undecided } = search.survey(asked.count, SHRINK_BUDGET)?;
     Ok(BatchResult { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
 }
 

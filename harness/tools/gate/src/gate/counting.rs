@@ -1,4 +1,4 @@
-//! Counts the plans and the workloads that a policy names, in this program and under the plain seed.
+//! Counts the scenarios and the workloads that a policy names, in this program and under the plain seed.
 
 use std::num::NonZero;
 use std::path::Path;
@@ -8,10 +8,8 @@ use std::time::Instant;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_compare::{ExactValues, row_of};
-use consensus_bench_data::plan::{Plan, Plans, Work};
-use consensus_bench_data::results::{ExactResult, reason_not_to_compare};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::ScenarioError;
+use consensus_bench_data::results::{ExactResult, ScenarioResult, reason_not_to_compare};
+use consensus_bench_data::scenario::{Scenario, ScenarioError, Scenarios, Work};
 use consensus_bench_data::topology;
 use consensus_bench_explore::{ExploreError, check_determinism_of};
 use consensus_bench_load::interrupt;
@@ -30,7 +28,7 @@ use protocol_core::{LaunchError, locked};
 
 use super::error::GateError;
 use super::workloads::{CountedWorkload, values_of};
-use crate::policy::{ExactPolicy, PATHS_NAME, Policy, files_of_scenarios, listed_workloads, plans_named};
+use crate::policy::{ExactPolicy, PATHS_NAME, Policy};
 
 /// The reason given for a row that was not counted because the caller's time limit had passed.
 const OUT_OF_TIME_REASON: &str =
@@ -40,15 +38,15 @@ const OUT_OF_TIME_REASON: &str =
 #[derive(Clone, Debug, Default)]
 pub struct Counts {
     /// The rows, in the order of scenarios and protocols.
-    pub rows: Vec<Row>,
+    pub rows: Vec<ScenarioResult>,
     /// The digests of the tasks, by row. Built-in scenarios have none, because they change only with the harness.
     tasks: Vec<(String, String)>,
     /// The workloads, in the order of protocols.
     pub workloads: Vec<CountedWorkload>,
 }
 
-impl From<Vec<Row>> for Counts {
-    fn from(rows: Vec<Row>) -> Counts {
+impl From<Vec<ScenarioResult>> for Counts {
+    fn from(rows: Vec<ScenarioResult>) -> Counts {
         Counts { rows, ..Counts::default() }
     }
 }
@@ -56,23 +54,25 @@ impl From<Vec<Row>> for Counts {
 impl Counts {
     /// Counts every row of the suite under a policy, as stored in `baselines/exact.json`.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counts, GateError> {
-        let (plans, _) = runnable_plans(suite, counted_plans(policy)?);
-        Counts::count_plans(suite, &plans, &listed_workloads(policy)?, policy, progress)
+        let (scenarios, _) = runnable_scenarios(suite, counted_scenarios(policy)?);
+        Counts::count_scenarios(suite, &scenarios, &policy.listed_workloads()?, policy, progress)
     }
 
-    pub(super) fn count_plans(
+    pub(super) fn count_scenarios(
         suite: &Suite,
-        plans: &[Plan],
+        scenarios: &[Scenario],
         workloads: &[Workload],
         policy: &Policy,
         progress: impl Fn(&str) + Sync,
     ) -> Result<Counts, GateError> {
-        let files = files_of_scenarios(policy)?;
-        let rows = count_rows(suite, plans, &progress)?;
+        let files = policy.files_of_scenarios()?;
+        let rows = count_rows(suite, scenarios, &progress)?;
         let mut tasks = Vec::new();
-        for of_scenario in rows.chunk_by(|a, b| a.plan.name == b.plan.name) {
-            if files.contains_key(&of_scenario[0].plan.name) {
-                let task = |row: &Row| (row_of(row), row.task_digest(|name| topology::resolve(name).ok()));
+        for of_scenario in rows.chunk_by(|a, b| a.scenario.name == b.scenario.name) {
+            if files.contains_key(&of_scenario[0].scenario.name) {
+                let task = |row: &ScenarioResult| {
+                    (row_of(row), row.task_digest(|name| topology::resolve(name).ok()))
+                };
                 tasks.extend(of_scenario.iter().map(task));
             }
         }
@@ -97,7 +97,7 @@ impl Counts {
 
     /// Returns a line for each row without counts, with the reason.
     pub fn not_simulated(&self) -> Vec<String> {
-        let why = |row: &Row| {
+        let why = |row: &ScenarioResult| {
             let why = row.exact.as_ref()?.not_simulated.clone()?;
             Some(format!("{}: {why}", row_of(row)))
         };
@@ -106,7 +106,7 @@ impl Counts {
 
     /// Returns whether a row has no counts because time ran out.
     pub fn had_no_time_for(&self, row: &str) -> bool {
-        let why = |result: &Row| result.exact.as_ref()?.not_simulated.clone();
+        let why = |result: &ScenarioResult| result.exact.as_ref()?.not_simulated.clone();
         self.rows
             .iter()
             .any(|result| row_of(result) == row && why(result).as_deref() == Some(OUT_OF_TIME_REASON))
@@ -114,8 +114,8 @@ impl Counts {
 }
 
 /// Returns the built-in scenarios that the policy counts, some of them again under other seeds.
-pub fn built_in_plans(policy: &ExactPolicy) -> Result<Vec<Plan>, ScenarioError> {
-    let all = Plans::of_profile("quick")?;
+pub fn built_in_scenarios(policy: &ExactPolicy) -> Result<Vec<Scenario>, ScenarioError> {
+    let all = Scenarios::of_profile("quick")?;
     with_seeds(policy, |names| {
         names
             .iter()
@@ -125,45 +125,47 @@ pub fn built_in_plans(policy: &ExactPolicy) -> Result<Vec<Plan>, ScenarioError> 
     })
 }
 
-/// Returns the plans that the policy counts, from its own files and the built-in scenarios.
-pub fn counted_plans(policy: &Policy) -> Result<Vec<Plan>, ScenarioError> {
-    with_seeds(&policy.exact, |names| plans_named(policy, names))
+/// Returns the scenarios that the policy counts, from its own files and the built-in scenarios.
+pub fn counted_scenarios(policy: &Policy) -> Result<Vec<Scenario>, ScenarioError> {
+    with_seeds(&policy.exact, |names| policy.scenarios_named(names))
 }
 
 fn with_seeds(
     policy: &ExactPolicy,
-    called: impl Fn(&[String]) -> Result<Vec<Plan>, ScenarioError>,
-) -> Result<Vec<Plan>, ScenarioError> {
+    called: impl Fn(&[String]) -> Result<Vec<Scenario>, ScenarioError>,
+) -> Result<Vec<Scenario>, ScenarioError> {
     let mut found = called(&policy.scenarios)?;
-    for plan in called(&policy.seeded_scenarios)? {
-        let with_seed = |&seed| Plan { seed, ..plan.clone() };
+    for scenario in called(&policy.seeded_scenarios)? {
+        let with_seed = |&seed| Scenario { seed, ..scenario.clone() };
         found.extend(policy.seeds.iter().map(with_seed));
     }
     // Paths are counted as workloads.
-    found.retain(|plan| plan.work != Work::Path);
+    found.retain(|scenario| scenario.work != Work::Path);
     Ok(found)
 }
 
-/// Returns the plans that a suite can run, and a note for each other plan. For example, a gate may judge a single
+/// Returns the scenarios that a suite can run, and a note for each other scenario. For example, a gate may judge a single
 /// protocol without reads under a policy that has read scenarios for other protocols.
-pub(super) fn runnable_plans(suite: &Suite, plans: Vec<Plan>) -> (Vec<Plan>, Vec<String>) {
+pub(super) fn runnable_scenarios(suite: &Suite, scenarios: Vec<Scenario>) -> (Vec<Scenario>, Vec<String>) {
     let has_reads = suite.all().iter().any(|one| !read_modes(&one.protocol.descriptor()).is_empty());
-    let (run, left_out): (Vec<Plan>, Vec<Plan>) =
-        plans.into_iter().partition(|plan| has_reads || plan.read_percent.is_none());
-    let note = |plan: &Plan| format!("{}: not run, because none of these protocols has reads", plan.name);
+    let (run, left_out): (Vec<Scenario>, Vec<Scenario>) =
+        scenarios.into_iter().partition(|scenario| has_reads || scenario.read_percent.is_none());
+    let note = |scenario: &Scenario| {
+        format!("{}: not run, because none of these protocols has reads", scenario.name)
+    };
     let mut notes: Vec<String> = left_out.iter().map(note).collect();
     notes.dedup();
     (run, notes)
 }
 
-/// Counts the plans on all cores. The runs don't depend on the real clock, so they can't disturb each other. `progress`
+/// Counts the scenarios on all cores. The runs don't depend on the real clock, so they can't disturb each other. `progress`
 /// is called with each finished row.
 pub fn count_rows(
     suite: &Suite,
-    plans: &[Plan],
+    scenarios: &[Scenario],
     progress: impl Fn(&str) + Sync,
-) -> Result<Vec<Row>, SuiteError> {
-    let mut jobs = jobs_of(suite, plans, Limits::default())?;
+) -> Result<Vec<ScenarioResult>, SuiteError> {
+    let mut jobs = jobs_of(suite, scenarios, Limits::default())?;
     // Drop the jobs that a protocol refuses. Keep those of a protocol that can't be simulated at all, so that the
     // report says so.
     let simulates = |job: &Job| suite.get(&job.name).is_ok_and(|one| reason_not_simulated(one).is_none());
@@ -193,7 +195,7 @@ fn count_workloads(
 
 /// Counts a protocol of this program once, in a fresh process if it can.
 pub(super) fn count_here(protocol: &Registration, counted: Counted<'_>) -> WorkloadOutcome {
-    if protocol.place().is_some() || is_server(&*protocol.protocol) {
+    if protocol.place.is_some() || is_server(&*protocol.protocol) {
         return WorkloadOutcome::Unsupported;
     }
     let setup = own_program().map(|program| SideSetup {
@@ -235,7 +237,7 @@ fn on_all_cores<T: Sync, R: Send>(items: &[T], run: impl Fn(&T, Option<Instant>)
 }
 
 /// Returns a row without counts, which says that time ran out.
-fn out_of_time_row(job: &Job) -> Row {
+fn out_of_time_row(job: &Job) -> ScenarioResult {
     let mut row = job.blank();
     row.exact =
         Some(ExactResult { not_simulated: Some(OUT_OF_TIME_REASON.into()), ..ExactResult::default() });

@@ -11,7 +11,7 @@ use toml::Value;
 use super::commits::Commits;
 use super::options::GateOptions;
 use super::tiers::not_run;
-use crate::policy::{Policy, record_rule, scenario_files, stricter_of, with_tolerance_of_row};
+use crate::policy::{Policy, with_tolerance_of_row};
 use crate::report::{
     Excuse, Finding, FindingVerdict, Objection, Tier, TierReport, TierStatus, Topic, VerdictEffect,
     worsening_of,
@@ -24,7 +24,7 @@ const MAX_LISTED_EDITS: usize = 8;
 /// tree with changes, so that is judged under its own policy.
 pub(super) fn under_both_policies(commits: &Commits, options: &GateOptions) -> GateOptions {
     let of_base = commits.both_if_clean().and_then(|(base, _)| base.policy.as_ref());
-    let policy = of_base.map_or_else(|| options.policy.clone(), |base| stricter_of(&options.policy, base));
+    let policy = of_base.map_or_else(|| options.policy.clone(), |base| options.policy.stricter_with(base));
     GateOptions { policy, ..options.clone() }
 }
 
@@ -69,7 +69,7 @@ fn excusing_edit(tier: Tier, finding: &Finding, own: &Policy) -> Option<String> 
         .find(|one| finding.is_on(one.metric) && tier == Tier::Paired);
     let tolerance = match finding.verdict {
         FindingVerdict::Changed => {
-            record_rule(own, tier, &finding.row, finding.metric_name(), finding.better).tolerance
+            own.record_rule(tier, &finding.row, finding.metric_name(), finding.better).tolerance
         }
         _ => timed.map_or(ruling.tolerance, |one| with_tolerance_of_row(one, own, &finding.row).tolerance),
     };
@@ -104,7 +104,7 @@ pub(super) fn edits(commits: &Commits, options: &GateOptions) -> Vec<Finding> {
         )?;
         Some(differences("", Some(&before), parse(std::fs::read(path).ok()?).as_ref()))
     };
-    declare("scenarios", scenario_files(&options.policy).filter_map(of_file).flatten().collect());
+    declare("scenarios", options.policy.scenario_files().filter_map(of_file).flatten().collect());
     let folder = head.path_of("ci/schedules/");
     let schedules =
         base.changed_files.iter().filter(|file| file.starts_with(&folder) && file.ends_with(".schedule"));
@@ -167,7 +167,7 @@ mod tests {
         let judged = |tier, metric: &str, head, own: &str| {
             let own = policy(own);
             let row = "long_life/a";
-            let strict = stricter_of(&own, &policy(""));
+            let strict = own.stricter_with(&policy(""));
             assert!(strict.runs(tier));
             let ruling = strict.ruling(tier, row, metric);
             let finding = Finding {

@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use consensus_bench_data::files::FileError;
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_judge::seeds::NO_ALLOCATOR;
 use consensus_bench_process::child::own_program;
 use consensus_bench_run::place::is_program;
@@ -15,22 +15,22 @@ use consensus_bench_store::StoreError;
 
 use super::against_base::CountedPrograms;
 use super::counting::{
-    count_rows, counted_plans, reason_not_countable, reason_not_simulated, runnable_plans,
+    count_rows, counted_scenarios, reason_not_countable, reason_not_simulated, runnable_scenarios,
 };
 use super::error::GateError;
 use super::options::BASE;
 use super::record::{BASELINE_COMMAND, has_no_counts, is_row_of};
 use super::tiers::{Gate, empty_report, not_run};
-use crate::policy::{COST_SCENARIO, listed_workloads, plans_named};
+use crate::policy::COST_SCENARIO;
 use crate::report::{
     Finding, FindingVerdict, Tier, TierReport, TierStatus, Topic, UNJUDGED_ROW, VerdictEffect, add_part,
 };
 
 impl Gate<'_> {
     pub(super) fn exact(&mut self, progress: &(impl Fn(&str) + Sync)) -> Result<TierReport, GateError> {
-        let plans = counted_plans(&self.options.policy)?;
-        let workloads = listed_workloads(&self.options.policy)?;
-        if plans.is_empty() && workloads.is_empty() {
+        let scenarios = counted_scenarios(&self.options.policy)?;
+        let workloads = self.options.policy.listed_workloads()?;
+        if scenarios.is_empty() && workloads.is_empty() {
             let reason = "the policy names no scenario: `[exact]` has an empty `scenarios`";
             return Ok(not_run(Tier::Exact, reason.into(), false));
         }
@@ -40,8 +40,8 @@ impl Gate<'_> {
             return Ok(not_run(Tier::Exact, reasons.join("; "), false));
         }
         let mut report = match self.options.counts_of_base {
-            true => self.count_both_sides(plans, &workloads, progress)?,
-            false => self.count_with_record(plans, &workloads, progress)?,
+            true => self.count_both_sides(scenarios, &workloads, progress)?,
+            false => self.count_with_record(scenarios, &workloads, progress)?,
         };
         let is_ours = |one: &Registration| !is_program(&*one.protocol);
         if ThreadHeapCounts::now().is_none()
@@ -56,7 +56,7 @@ impl Gate<'_> {
     /// Checks the committed counts, and counts the base too unless only comments and documents have changed.
     fn count_with_record(
         &mut self,
-        plans: Vec<Plan>,
+        scenarios: Vec<Scenario>,
         workloads: &[Workload],
         progress: &(impl Fn(&str) + Sync),
     ) -> Result<TierReport, GateError> {
@@ -71,12 +71,12 @@ impl Gate<'_> {
             }
             record => record?,
         };
-        let mut report = self.check_record(record, &plans, workloads, progress)?;
+        let mut report = self.check_record(record, &scenarios, workloads, progress)?;
         let is_same_code = self.sides.commits.changed_code().is_some_and(|files| files.is_empty());
         if self.sides.commits.base.is_none() || is_same_code && report.findings.is_empty() {
             return Ok(report);
         }
-        let mut of_base = match self.count_both_sides(plans, workloads, progress) {
+        let mut of_base = match self.count_both_sides(scenarios, workloads, progress) {
             Err(GateError::Source(error)) => {
                 let error = error.to_string();
                 let cause = error.lines().next().unwrap_or_default().trim_end_matches(':');
@@ -113,7 +113,7 @@ impl Gate<'_> {
     /// Judges the protocols that the change reaches against the base's program.
     fn count_both_sides(
         &mut self,
-        mut plans: Vec<Plan>,
+        mut scenarios: Vec<Scenario>,
         workloads: &[Workload],
         progress: &(impl Fn(&str) + Sync),
     ) -> Result<TierReport, GateError> {
@@ -125,15 +125,15 @@ impl Gate<'_> {
         add_part(&mut report, of_workloads);
         if !has_workloads {
             report.notes.push("the base's program has no workloads, so only scenarios are counted".into());
-            if plans.is_empty() {
-                plans = plans_named(&self.options.policy, &[COST_SCENARIO.into()])?;
+            if scenarios.is_empty() {
+                scenarios = self.options.policy.scenarios_named(&[COST_SCENARIO.into()])?;
             }
         }
-        let (plans, notes) = runnable_plans(&suite, plans);
+        let (scenarios, notes) = runnable_scenarios(&suite, scenarios);
         report.notes.extend(notes);
-        if !plans.is_empty() {
-            let base = self.run_plans(&programs.base, BASE, &plans, progress)?;
-            let head = count_rows(&suite, &plans, progress)?;
+        if !scenarios.is_empty() {
+            let base = self.run_scenarios(&programs.base, BASE, &scenarios, progress)?;
+            let head = count_rows(&suite, &scenarios, progress)?;
             add_part(&mut report, self.rows_against_base(&programs, [base, head], progress)?);
         }
         let has_violation = report.findings.iter().any(|found| found.verdict == FindingVerdict::Unsafe);

@@ -3,8 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::{ScenarioError, USUAL_SEED};
+use consensus_bench_data::scenario::{Scenario, ScenarioError, USUAL_SEED};
 use consensus_bench_judge::benchmark::{
     Benchmark, COMMIT, PATHS_NAME, commit_on, split_row, without_read_mode,
 };
@@ -25,7 +24,7 @@ use super::paired::{compare_all, require_commits};
 use super::run::Programs;
 use super::sides::io_error;
 use super::tiers::Gate;
-use crate::policy::{PairedPolicy, Policy, benchmarks_named, listed_benchmarks, sampling_plan, time_of};
+use crate::policy::{PairedPolicy, Policy, sampling_plan};
 use crate::report::{Finding, FindingVerdict, Objection, Report, Scope};
 
 /// The benchmarks, the cluster and the budget that the user has chosen for a comparison.
@@ -34,7 +33,7 @@ pub(crate) struct Choice {
     /// The benchmarks, each with or without a protocol. None means those of the policy.
     pub(crate) names: Vec<String>,
     /// The scenario whose cluster and clients replace those of `commit`.
-    pub(crate) cluster: Option<Plan>,
+    pub(crate) cluster: Option<Scenario>,
     /// The time for the first pass over all timings.
     pub(crate) budget: Option<Duration>,
 }
@@ -42,8 +41,8 @@ pub(crate) struct Choice {
 impl Choice {
     /// Returns a function that gives a pairing the chosen benchmarks.
     fn chooser(&self, policy: &Policy) -> Result<impl Fn(Pairing) -> Pairing, ScenarioError> {
-        let listed = listed_benchmarks(policy)?;
-        let named = |name: &String| benchmarks_named(policy, &[split_row(name).0.into()]);
+        let listed = policy.listed_benchmarks()?;
+        let named = |name: &String| policy.benchmarks_named(&[split_row(name).0.into()]);
         let named: Vec<Vec<Benchmark>> = self.names.iter().map(named).collect::<Result<_, _>>()?;
         Ok(move |pairing: Pairing| {
             let mut pairing = pairing.with_listed(if self.names.is_empty() { &listed } else { &[] });
@@ -92,7 +91,7 @@ impl Choice {
     }
 
     fn options<'a>(&self, policy: &'a Policy) -> CompareOptions<'a> {
-        CompareOptions { budget: self.budget.unwrap_or(time_of(policy)), ..CompareOptions::new(policy) }
+        CompareOptions { budget: self.budget.unwrap_or(policy.time_budget()), ..CompareOptions::new(policy) }
     }
 }
 
@@ -149,34 +148,11 @@ fn report_of(findings: &Findings, sides: [String; 2], names: &Choice, options: &
     Report { reproduce: options.reproduce.clone(), ..report }.with_own_commands()
 }
 
-/// Compares programs that are already built, on the policy's benchmarks.
-pub fn run_pair(
-    suite: &Suite,
-    store: &Store,
-    options: &GateOptions,
-    programs: &Programs,
-    progress: impl Fn(&str),
-) -> Result<Report, GateError> {
-    compare_programs(suite, store, options, programs, &Choice::default(), progress)
-}
-
-/// Runs both protocols interleaved on the scenario's cluster, and judges the difference.
-pub fn run_named_pair(
-    base: &Registration,
-    head: &Registration,
-    scenario: &Plan,
-    options: &GateOptions,
-    progress: impl Fn(&str),
-) -> Result<Report, GateError> {
-    let choice = Choice { names: vec![COMMIT.into()], cluster: Some(scenario.clone()), budget: None };
-    compare_protocols([base, head], options, &choice, progress)
-}
-
 /// Compares a server with itself, in this many `comparisons`, resampled from `rounds` rounds on this machine. Returns
 /// the number of false alarms, or the reason why the server can't be run.
 pub fn false_verdicts(
     server: &Registration,
-    scenario: &Plan,
+    scenario: &Scenario,
     policy: &PairedPolicy,
     rounds: usize,
     comparisons: usize,

@@ -2,12 +2,11 @@
 
 pub(crate) mod judging;
 
-use std::path::Path;
 use std::time::Instant;
 
 use consensus_bench_compare::view::Value;
-use consensus_bench_judge::benchmark::{Benchmark, COMMIT, commit};
-use consensus_bench_judge::policy::{listed_benchmarks, metric_names, rules_for_other_timings};
+use consensus_bench_judge::benchmark::COMMIT;
+use consensus_bench_judge::policy::metric_names;
 use consensus_bench_judge::{
     CompareOptions, Findings, Observer, Pairing, Surveys, compare, removal_finding, row_finding,
 };
@@ -16,33 +15,16 @@ use consensus_bench_process::named_manifests;
 use consensus_bench_process::output::note;
 use consensus_bench_profile::Profiles;
 
-use self::judging::{ComparisonOutcome, consider_noise, first_failure};
+use self::judging::{consider_noise, first_failure};
 use super::edits::edited_files;
 use super::error::GateError;
 use super::listings::Listings;
-use super::options::{BASE, HEAD};
+use super::options::HEAD;
 use super::sides::{BuiltPrograms, is_same_program};
 use super::tiers::{Gate, empty_report};
 use crate::noise::{NOISE_FILE, Noise};
-use crate::policy::{Policy, row};
+use crate::policy::row;
 use crate::report::{FindingVerdict, PROTOCOL_IS_GONE, Tier, TierReport, VerdictEffect};
-
-/// A paired comparison: two programs, and the protocols to compare.
-#[derive(Clone, Debug)]
-pub struct ProgramComparison<'a> {
-    /// The program of the base commit.
-    pub base: &'a Path,
-    /// The program of the head.
-    pub head: &'a Path,
-    /// The protocols that both programs have.
-    pub protocols: &'a [String],
-    /// The measured noise of this machine, if any.
-    pub noise: Option<&'a Noise>,
-    /// The policy.
-    pub policy: &'a Policy,
-    /// Seed of the order of processes.
-    pub seed: u64,
-}
 
 impl Gate<'_> {
     pub(super) fn paired(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
@@ -97,14 +79,14 @@ impl Gate<'_> {
     ) -> Result<Findings, GateError> {
         let policy = &self.options.policy;
         let listings = Listings::of(built)?;
-        let benchmarks = listed_benchmarks(policy)?;
+        let benchmarks = policy.listed_benchmarks()?;
         let protocols = listings.names();
         let names = metric_names(&benchmarks, &protocols);
         let timed = names.iter().filter(|(tier, ..)| *tier == Tier::Paired);
         self.record_names(Tier::Paired, timed.map(|(_, row, metric)| (row.as_str(), metric.as_str())));
         let choose = |pairing: Pairing| pairing.with_listed(&benchmarks);
         let mut found = self.compare_reached(&listings, choose, &self.options_of(Tier::Paired), progress)?;
-        for number in rules_for_other_timings(policy, &benchmarks, &protocols) {
+        for number in policy.rules_for_other_timings(&benchmarks, &protocols) {
             found.timings.notes.push(format!(
                 "rule {number} of the policy names a scenario that only `compare` and `--baseline` time"
             ));
@@ -175,27 +157,6 @@ pub(super) fn require_commits(found: &Findings, pairings: &[Pairing]) -> Result<
         Some(PairError::Unsafe { arm, .. }) if arm == HEAD => Ok(()),
         failure => failure.map_or(Ok(()), Err),
     }
-}
-
-/// Measures and judges a comparison. `progress` is called with the current step.
-pub fn judge_programs(
-    comparison: &ProgramComparison<'_>,
-    progress: impl Fn(&str),
-) -> Result<ComparisonOutcome, PairError> {
-    let &ProgramComparison { base, head, protocols, noise, policy, seed } = comparison;
-    let built = BuiltPrograms { base: base.into(), head: head.into() };
-    let listings = Listings::of(&built)?;
-    let mut pairings = Vec::new();
-    for name in protocols {
-        let lacking =
-            || PairError::NoBlock { arm: BASE.into(), reason: format!("a side has no protocol `{name}`") };
-        pairings
-            .push(listings.pairing(name, None).ok_or_else(lacking)?.with_listed(&[Benchmark::of(commit())]));
-    }
-    let mut found =
-        compare_all(&pairings, &CompareOptions { seed, ..CompareOptions::new(policy) }, &progress);
-    consider_noise(&mut found.timings, noise, policy);
-    first_failure(&found, |_| true).map_or_else(|| Ok(ComparisonOutcome::of(&found, policy)), Err)
 }
 
 #[cfg(test)]

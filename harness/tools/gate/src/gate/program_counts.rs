@@ -6,15 +6,14 @@ use std::process::Command;
 use std::time::Duration;
 
 use consensus_bench_data::files;
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::child::{QUICK, output_of};
 
 use super::error::GateError;
 use super::sides::io_error;
 use super::tiers::Gate;
-use crate::policy::files_of_scenarios;
 
 /// The time in which another commit's program must have run all scenarios.
 const RUN_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
@@ -22,22 +21,22 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
 impl Gate<'_> {
     /// Returns the results of one side's program. Scenarios that it lacks, such as one that the change adds, are left
     /// out.
-    pub(super) fn run_plans(
+    pub(super) fn run_scenarios(
         &mut self,
         program: &Path,
         side: &str,
-        plans: &[Plan],
+        scenarios: &[Scenario],
         progress: &impl Fn(&str),
-    ) -> Result<Vec<Row>, GateError> {
-        if plans.is_empty() {
+    ) -> Result<Vec<ScenarioResult>, GateError> {
+        if scenarios.is_empty() {
             return Ok(Vec::new());
         }
         let mut runs: BTreeMap<(Option<PathBuf>, u64), Vec<&str>> = BTreeMap::new();
-        let files = files_of_scenarios(&self.options.policy)?;
-        for scenario in plans {
+        let files = self.options.policy.files_of_scenarios()?;
+        for scenario in scenarios {
             runs.entry((files.get(&scenario.name).cloned(), scenario.seed)).or_default().push(&scenario.name);
         }
-        let mut rows: Vec<Row> = Vec::new();
+        let mut rows: Vec<ScenarioResult> = Vec::new();
         // A program that lacks a selected protocol would run nothing, so it runs all its protocols instead.
         let only = match has_protocols(program, &self.options.protocols)? {
             true => self.options.protocols.as_slice(),
@@ -96,7 +95,7 @@ fn run_scenarios(
     names: &[&str],
     seed: u64,
     protocols: &[String],
-) -> Result<Vec<Row>, GateError> {
+) -> Result<Vec<ScenarioResult>, GateError> {
     let home = Temporary::folder().map_err(|source| io_error("folder for runs", source))?;
     let mut command = Command::new(program);
     command
@@ -112,7 +111,7 @@ fn run_scenarios(
     let output = output_of(&mut command, RUN_TIMEOUT).map_err(|source| io_error(program, source))?;
     // The results record which rows failed or were unsafe, so the exit code matters only if there are none.
     match files::parse_results(Path::new("its output"), &output.stdout) {
-        Ok(run) => Ok(run.rows),
+        Ok(run) => Ok(run.results),
         Err(error) if output.status.success() => Err(GateError::BaseCounts(error.to_string())),
         Err(_) => Err(GateError::BaseCounts(output.reason())),
     }

@@ -5,9 +5,9 @@
 mod assertions;
 mod conformance;
 mod counts;
+mod json;
 mod library;
 mod patches;
-mod released;
 mod schedules;
 mod speed;
 mod verdict;
@@ -33,13 +33,13 @@ use super::run::check_policy;
 use super::sides::is_same_program;
 use super::source::{self, Repository, SourceError};
 use super::tiers::{Gate, is_certain_violation};
-use crate::policy::{Policy, listed_benchmarks, notes_on_rules, policy_for_proof};
+use crate::policy::Policy;
 use crate::report::{SideDescription, Tier, VerdictEffect};
 
 pub use conformance::{Conformance, FailedTest};
 pub(super) use counts::{ChangedCount, Role};
+pub(crate) use json::ProofJson;
 pub use library::{Library, Patch, PatchError};
-pub use released::ReleasedProof;
 pub use verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
 
 /// The default number of fault schedules of each kind: plain, varied, wide, and Byzantine if the protocol tolerates
@@ -129,7 +129,7 @@ pub fn prove(
         protocols: vec![options.protocol.clone()],
         base: Some(resolve_base(store, options)?),
         counts_of_base: true,
-        policy: policy_for_proof(&options.policy, options.schedules),
+        policy: options.policy.for_proof(options.schedules),
         policy_path: options.policy_path.clone(),
         reproduce: String::new(),
     };
@@ -159,7 +159,7 @@ fn notes_on_policy(policy: &Policy, protocols: &[&str]) -> Vec<String> {
         .iter()
         .filter(|rule| matches!(rule.tier, None | Some(Tier::Exact | Tier::Instructions | Tier::Paired)));
     let effects: Vec<VerdictEffect> = of_costs.filter_map(|rule| rule.effect).collect();
-    let mut notes = notes_on_rules(policy, &listed_benchmarks(policy).unwrap_or_default(), protocols, &[]);
+    let mut notes = policy.notes_on_rules(&policy.listed_benchmarks().unwrap_or_default(), protocols, &[]);
     if effects.contains(&VerdictEffect::Warn)
         || [policy.exact.effect, policy.paired.effect] != [VerdictEffect::Block; 2]
         || policy.instructions.effect == VerdictEffect::Warn

@@ -9,9 +9,8 @@ use consensus_bench_data::metric::{
     ALLOCATED_BYTES_PER_COMMIT, ALLOCATIONS_PER_COMMIT, ALLOCATIONS_PER_READ, HELD_HEAP_BYTES, Key,
     TOTAL_ALLOCATIONS,
 };
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{Better, Metric, Outcome};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Better, Metric, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_judge::describe_unsupported;
 use consensus_bench_paired::counted_side::Counted;
 use consensus_bench_paired::on_all_cores;
@@ -19,7 +18,7 @@ use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 use consensus_bench_store::{Store, StoreError};
 use consensus_bench_table::distinct;
 
-use super::counting::{Counts, count_here, reason_not_simulated, runnable_plans};
+use super::counting::{Counts, count_here, reason_not_simulated, runnable_scenarios};
 use super::error::GateError;
 use super::tiers::{Gate, empty_report};
 use super::workloads::{CountedWorkload, unit_of_count};
@@ -41,7 +40,7 @@ impl Gate<'_> {
     pub(super) fn check_record(
         &mut self,
         record: ExactValues,
-        plans: &[Plan],
+        scenarios: &[Scenario],
         workloads: &[Workload],
         progress: &(impl Fn(&str) + Sync),
     ) -> Result<TierReport, GateError> {
@@ -50,7 +49,7 @@ impl Gate<'_> {
         let left_out = self.unreached_with_same_counts(&record, of_base.as_ref());
         let names = self.suite.all().iter().map(|one| one.name.clone());
         let suite = self.suite.select(&names.filter(|name| !left_out.contains(name)).collect::<Vec<_>>())?;
-        let (runnable, mut notes) = runnable_plans(&suite, plans.to_vec());
+        let (runnable, mut notes) = runnable_scenarios(&suite, scenarios.to_vec());
         if self.sides.commits.base.is_some() && of_base.is_none() {
             notes.push(format!(
                 "the base has no {EXACT_PATH} that can be read, so no edit of the counts is declared"
@@ -59,7 +58,7 @@ impl Gate<'_> {
         if !left_out.is_empty() {
             notes.push(format!("not counted, because the change cannot reach them: {}", left_out.join(", ")));
         }
-        let mut counts = Counts::count_plans(&suite, &runnable, workloads, policy, progress)?;
+        let mut counts = Counts::count_scenarios(&suite, &runnable, workloads, policy, progress)?;
         // A rule may name a metric that this change adds.
         self.record_names_of_workloads(workloads);
         let named = self.check_names(Tier::Exact, record.metrics().chain(counts.values().metrics()));
@@ -70,8 +69,10 @@ impl Gate<'_> {
         // The file of an earlier release lacks some workloads, and has scenarios that are no longer counted.
         let lacking = drop_unrecorded(&mut counts, &[Some(&record), of_base.as_ref()]);
         let is_listed = |row: &str| {
-            let mut names =
-                plans.iter().map(|plan| plan.name.as_str()).chain(workloads.iter().map(Workload::name));
+            let mut names = scenarios
+                .iter()
+                .map(|scenario| scenario.name.as_str())
+                .chain(workloads.iter().map(Workload::name));
             names.any(|name| name == split_row(row).0)
                 && (RowName::from(row).detail().is_none()
                     || !policy.exact.seeded_scenarios.is_empty()
@@ -240,11 +241,11 @@ pub(super) fn is_row_of(row: &str, protocol: &str) -> bool {
 /// Returns the findings for rows that violated a guarantee or did not complete. Runs in virtual time do not fail by
 /// chance.
 fn failure_findings(counted: &Counts, policy: &Policy) -> Vec<Finding> {
-    let finding = |row: &Row, verdict, reason: String| {
+    let finding = |row: &ScenarioResult, verdict, reason: String| {
         let ruling = policy.ruling(Tier::Exact, &row_of(row), "");
         Finding { verdict, reason: Some(reason), ..Finding::about(&row_of(row), ruling.effect) }
     };
-    let of = |row: &Row| match &row.outcome {
+    let of = |row: &ScenarioResult| match &row.outcome {
         Outcome::Unsafe => {
             let found = finding(row, FindingVerdict::Unsafe, row.safety.violations.join("; "));
             Some(Finding { effect: policy.safety.effect, ..found })
@@ -255,7 +256,7 @@ fn failure_findings(counted: &Counts, policy: &Policy) -> Vec<Finding> {
         Outcome::Interrupted => Some(finding(row, FindingVerdict::Missing, "it was interrupted".into())),
         Outcome::Completed => None,
     };
-    let ran = |row: &&Row| row.exact.as_ref().is_none_or(|exact| exact.not_simulated.is_none());
+    let ran = |row: &&ScenarioResult| row.exact.as_ref().is_none_or(|exact| exact.not_simulated.is_none());
     let of_workload = |one: &CountedWorkload| {
         let (verdict, reason) = one.failure()?;
         let effect = match verdict {
@@ -351,7 +352,7 @@ mod tests {
 
     #[test]
     fn old_scenario_failure_warns_and_new_failure_blocks() {
-        let mut failed = consensus_bench_data::files::sample_run().rows.remove(0);
+        let mut failed = consensus_bench_data::files::sample_run().results.remove(0);
         failed.outcome = Outcome::Failed { reason: "a replica is behind".into() };
         let own = row_of(&failed);
         let other = format!("other/{}", failed.protocol);

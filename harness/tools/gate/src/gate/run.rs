@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_judge::allow_trades;
 use consensus_bench_load::interrupt;
@@ -16,7 +16,7 @@ use consensus_bench_run::workloads::COUNTS;
 use consensus_bench_store::Store;
 
 use super::accepted::{self, Acceptances};
-use super::counting::counted_plans;
+use super::counting::counted_scenarios;
 use super::declared;
 use super::error::GateError;
 use super::hand_over::HeadBuild;
@@ -25,10 +25,7 @@ use super::record::{EXACT_PATH, has_no_counts};
 use super::schedule_files::hang_finding;
 use super::sides::{BuiltPrograms, Checkouts, io_error};
 use super::tiers::{Gate, empty_report, is_certain_violation, not_run, unfinished};
-use crate::policy::{
-    PolicyError, all_benchmarks, files_of_scenarios, ignored_placement_notes, listed_workloads, metric_names,
-    note_on_dropped_rules, plans_named, project_folder,
-};
+use crate::policy::{PolicyError, metric_names, project_folder};
 use crate::report::{
     GateVerdict, Report, SideDescription, Tier, TierReport, TierStatus, VerdictEffect, gate_verdict,
     same_program_finding, split_row, with_verdict_required,
@@ -92,8 +89,8 @@ fn run_tiers(
     gate.all_protocols = names.iter().map(ToString::to_string).collect();
     gate.sides.notes.append(&mut gate.accepted.notes);
     gate.restrict_to_reached();
-    gate.sides.notes.extend(ignored_placement_notes(&options.policy));
-    gate.sides.notes.extend(note_on_dropped_rules(&options.policy, &options.tiers));
+    gate.sides.notes.extend(options.policy.ignored_placement_notes());
+    gate.sides.notes.extend(options.policy.note_on_dropped_rules(&options.tiers));
     let mut tiers = Vec::new();
     let is_same_code = gate.is_same_code();
     for &tier in &options.tiers {
@@ -264,18 +261,18 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
     policy.check_protocols(path, &names)?;
     let runs = |tier: Tier| options.tiers.contains(&tier) && policy.runs(tier);
     if runs(Tier::Targets) {
-        let plans = plans_named(policy, &policy.targets.scenarios)?;
+        let scenarios = policy.scenarios_named(&policy.targets.scenarios)?;
         let suite = suite
             .select(&policy.targets.protocols)
             .map_err(|source| GateError::PolicyProtocol { path: path.clone(), source })?;
         // The tier itself reports jobs that can't run.
-        if let Ok(jobs) = jobs_of(&suite, &plans, Limits::default()) {
+        if let Ok(jobs) = jobs_of(&suite, &scenarios, Limits::default()) {
             policy.check_targets(path, &jobs)?;
         }
     }
     if runs(Tier::Exact) {
-        let plans = counted_plans(policy)?;
-        if let Some(scenario) = plans.iter().find(|plan| !has_reproducible_counts(&plan.work)) {
+        let scenarios = counted_scenarios(policy)?;
+        if let Some(scenario) = scenarios.iter().find(|plan| !has_reproducible_counts(&plan.work)) {
             let reason = format!(
                 "[exact]: `{}` runs in real time or with measured costs, so its counts are not reproducible: list it \
                  in [targets]",
@@ -286,13 +283,13 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         // The tier itself reports an unreadable baseline, and checks the rules for a custom scenario that is not
         // committed yet.
         if let (false, Ok(committed)) = (options.counts_of_base, store.exact_baseline()) {
-            let own = files_of_scenarios(policy)?;
-            let is_new = |scenario: &Plan| {
+            let own = policy.files_of_scenarios()?;
+            let is_new = |scenario: &Scenario| {
                 !committed.rows().any(|row| split_row(row).0 == scenario.name)
                     && own.contains_key(&scenario.name)
             };
-            if !plans.iter().any(is_new) {
-                let workloads = listed_workloads(policy)?;
+            if !scenarios.iter().any(is_new) {
+                let workloads = policy.listed_workloads()?;
                 let rows: Vec<String> =
                     names.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();
                 let of_workloads = rows.iter().flat_map(|row| COUNTS.map(|key| (row.as_str(), key.name())));
@@ -301,7 +298,7 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         }
     }
     if runs(Tier::Paired) {
-        let known = metric_names(&all_benchmarks(policy)?, &names);
+        let known = metric_names(&policy.all_benchmarks()?, &names);
         let timed = known.iter().filter(|(tier, ..)| *tier == Tier::Paired);
         policy.check_names(
             path,

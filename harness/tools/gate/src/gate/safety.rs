@@ -20,7 +20,7 @@ use super::error::GateError;
 use super::known::{Kind, KnownFailures};
 use super::schedule_files::{SafetyResults, keep_last_stories, replay_committed};
 use super::tiers::{Gate, UNREACHED_REASON, empty_report, is_certain_violation, not_run, unfinished};
-use crate::policy::{SafetyPolicy, Shard, shard_of};
+use crate::policy::{SafetyPolicy, Shard};
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
 
 impl Gate<'_> {
@@ -52,7 +52,7 @@ impl Gate<'_> {
         progress: &impl Fn(&str),
     ) -> Result<Option<TierStatus>, ExploreError> {
         let policy = &self.options.policy.safety;
-        let shard = shard_of(&self.options.policy);
+        let shard = self.options.policy.shard();
         let reached: Vec<_> = self.suite.all().iter().filter(|one| self.is_reached(&one.name)).collect();
         let tolerates_known = self.tolerates_known();
         let asked = &self.options.protocols;

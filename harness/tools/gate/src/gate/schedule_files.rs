@@ -163,7 +163,7 @@ pub(super) fn explain_finding(
     folder: &Path,
 ) -> Finding {
     let shrink = || {
-        let mut survey = search.run(1, &|| ()).ok().filter(|survey| !survey.report.findings.is_empty())?;
+        let mut survey = search.run(1).ok().filter(|survey| !survey.report.findings.is_empty())?;
         search.shrink(&mut survey, 0, SHRINK_EFFORT, |_| ()).ok()?
     };
     let shrunk = stoppable(None, shrink).ok().flatten();

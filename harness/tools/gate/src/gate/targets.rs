@@ -6,27 +6,26 @@ use std::time::Instant;
 
 use consensus_bench_compare::row_of;
 use consensus_bench_data::metric::Key;
-use consensus_bench_data::results::{Better, Metric, Outcome, reason_not_to_compare};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Better, Metric, Outcome, ScenarioResult, reason_not_to_compare};
 use consensus_bench_data::threshold::{ThresholdOutcome, kept};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_owned::Temporary;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
 
-use super::counting::runnable_plans;
+use super::counting::runnable_scenarios;
 use super::error::GateError;
 use super::sides::io_error;
 use super::tiers::{Gate, empty_report, not_run, status_after_skipping};
-use crate::policy::{Policy, has_target, plans_named};
+use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
 impl Gate<'_> {
     pub(super) fn targets(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
         let nothing = |reason: String| Ok(not_run(Tier::Targets, reason, false));
-        let plans = plans_named(policy, &policy.targets.scenarios)?;
-        if plans.is_empty() {
+        let scenarios = policy.scenarios_named(&policy.targets.scenarios)?;
+        if scenarios.is_empty() {
             return nothing("the policy names no scenario: `[targets]` has an empty `scenarios`".into());
         }
         let named = &policy.targets.protocols;
@@ -37,8 +36,8 @@ impl Gate<'_> {
         }
         let suite =
             self.suite.select(self.reached.as_ref().filter(|_| named.is_empty()).unwrap_or(&protocols))?;
-        let (plans, mut notes) = runnable_plans(&suite, plans);
-        let mut jobs = jobs_of(&suite, &plans, Limits::default())?;
+        let (scenarios, mut notes) = runnable_scenarios(&suite, scenarios);
+        let mut jobs = jobs_of(&suite, &scenarios, Limits::default())?;
         // As in `run`, a protocol that can't run a scenario has no row, unless the policy asks for it by name.
         jobs.retain(|job| {
             let refusal = job.refusal().filter(|_| named.is_empty());
@@ -48,7 +47,7 @@ impl Gate<'_> {
         if jobs.is_empty() && !notes.is_empty() {
             return nothing(notes.join("; "));
         }
-        if !jobs.iter().any(|job| has_target(policy, &job.id())) {
+        if !jobs.iter().any(|job| policy.has_target(&job.id())) {
             return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }
         let folder = Temporary::folder().map_err(|source| io_error("folder for logs", source))?;
@@ -69,7 +68,7 @@ impl Gate<'_> {
         }
         let whole = notes.is_empty() && results.iter().all(|result| reason_not_to_compare(result).is_none());
         if whole && self.options.protocols.is_empty() && self.reached.is_none() {
-            let of_result = |result: &Row| {
+            let of_result = |result: &ScenarioResult| {
                 let row = row_of(result);
                 result.metrics.iter().map(|metric| (row.clone(), metric.key.to_string())).collect::<Vec<_>>()
             };
@@ -92,7 +91,7 @@ impl Gate<'_> {
 
 /// Judges the results of real runs. Returns the number of metrics with a threshold, and their findings. Such a metric
 /// is reported as missing if a row lacks it while other rows have it, and so is a run that failed.
-pub fn judge_targets(rows: &[Row], policy: &Policy) -> (usize, Vec<Finding>) {
+pub fn judge_targets(rows: &[ScenarioResult], policy: &Policy) -> (usize, Vec<Finding>) {
     let keys: BTreeSet<_> =
         rows.iter().flat_map(|result| &result.metrics).map(|metric| &metric.key).collect();
     let mut findings = Vec::new();
@@ -110,7 +109,7 @@ pub fn judge_targets(rows: &[Row], policy: &Policy) -> (usize, Vec<Finding>) {
     (findings.len(), findings)
 }
 
-fn unmeasured_row_finding(row: &str, result: &Row, reason: String, policy: &Policy) -> Finding {
+fn unmeasured_row_finding(row: &str, result: &ScenarioResult, reason: String, policy: &Policy) -> Finding {
     let effect = policy.ruling(Tier::Targets, row, "").effect;
     let (verdict, effect) = match result.outcome {
         Outcome::Unsafe => (FindingVerdict::Unsafe, policy.safety.effect),
@@ -137,7 +136,7 @@ fn missing_metric_finding(row: &str, key: &Key, policy: &Policy) -> Option<Findi
 }
 
 /// Judges a metric against its threshold. Returns `None` if it has no threshold.
-fn judge(row: &str, metric: &Metric, result: &Row, policy: &Policy) -> Option<Finding> {
+fn judge(row: &str, metric: &Metric, result: &ScenarioResult, policy: &Policy) -> Option<Finding> {
     let ruling = policy.ruling(Tier::Targets, row, metric.key.name());
     if ruling.effect == VerdictEffect::Ignore || !ruling.is_target() {
         return None;
@@ -182,9 +181,9 @@ mod tests {
     const TARGET: &str = "[[rule]]\ntier = \"targets\"\nmetric = \"response_ns_p99\"\nat_most = 100.0\n";
 
     /// Returns a row with two metrics, one of which has a threshold.
-    fn result(protocol: &str, value: f64, lower: f64, upper: f64) -> Row {
+    fn result(protocol: &str, value: f64, lower: f64, upper: f64) -> ScenarioResult {
         let run = files::sample_run();
-        let mut result = run.rows[0].clone();
+        let mut result = run.results[0].clone();
         result.protocol = protocol.into();
         result.outcome = Outcome::Completed;
         result.disturbed = Vec::new();
@@ -200,7 +199,7 @@ mod tests {
         result
     }
 
-    fn verdicts(rows: &[Row], policy: &str) -> Vec<(String, FindingVerdict, VerdictEffect)> {
+    fn verdicts(rows: &[ScenarioResult], policy: &str) -> Vec<(String, FindingVerdict, VerdictEffect)> {
         let policy = Policy::parse(Path::new("p"), policy).unwrap();
         let reported = |finding: &Finding| {
             (format!("{} {}", finding.row, finding.metric_name()), finding.verdict, finding.effect)
@@ -214,7 +213,7 @@ mod tests {
         assert_eq!(one(90.0, 100.0), FindingVerdict::Passed);
         assert_eq!(one(90.0, 101.0), FindingVerdict::Inconclusive);
         assert_eq!(one(100.5, 101.0), FindingVerdict::Regressed);
-        let disturbed = Row { disturbed: vec!["busy".into()], ..result("a", 500.0, 400.0, 600.0) };
+        let disturbed = ScenarioResult { disturbed: vec!["busy".into()], ..result("a", 500.0, 400.0, 600.0) };
         let policy = Policy::parse(Path::new("p"), TARGET).unwrap();
         let (_, found) = judge_targets(&[disturbed], &policy);
         assert_eq!(found[0].verdict, FindingVerdict::Inconclusive);
@@ -228,7 +227,7 @@ mod tests {
 
     #[test]
     fn violation_blocks_even_if_thresholds_only_warn() {
-        let broken = Row { outcome: Outcome::Unsafe, ..result("a", 50.0, 40.0, 60.0) };
+        let broken = ScenarioResult { outcome: Outcome::Unsafe, ..result("a", 50.0, 40.0, 60.0) };
         let found = verdicts(&[broken], &format!("[targets]\neffect = \"warn\"\n{TARGET}"));
         assert_eq!(found.len(), 1);
         assert_eq!((found[0].1, found[0].2), (FindingVerdict::Unsafe, VerdictEffect::Block));
@@ -237,14 +236,14 @@ mod tests {
     #[test]
     fn a_run_that_failed_and_a_metric_that_is_gone_are_missing() {
         let failed = Outcome::Failed { reason: "no leader".into() };
-        let failed = Row { outcome: failed, ..result("a", 50.0, 40.0, 60.0) };
+        let failed = ScenarioResult { outcome: failed, ..result("a", 50.0, 40.0, 60.0) };
         let mut without = result("b", 50.0, 40.0, 60.0);
         without.metrics.remove(0);
         let whole = result("c", 50.0, 40.0, 60.0);
         let found = verdicts(&[failed, without, whole], TARGET);
         let found: Vec<_> = found.iter().map(|(name, verdict, _)| (name.as_str(), *verdict)).collect();
         use FindingVerdict::{Missing, Passed};
-        let scenario = &result("a", 1.0, 1.0, 1.0).plan.name;
+        let scenario = &result("a", 1.0, 1.0, 1.0).scenario.name;
         let expected = [("a ", Missing), ("b response_ns_p99", Missing), ("c response_ns_p99", Passed)];
         let expected = expected.map(|(name, verdict)| (format!("{scenario}/{name}"), verdict));
         assert_eq!(found, expected.each_ref().map(|(name, verdict)| (name.as_str(), *verdict)));

@@ -17,7 +17,7 @@ use super::error::GateError;
 use super::options::{GateOptions, HEAD};
 use super::sides::{BuiltPrograms, Checkouts};
 use super::time::TimeBudget;
-use crate::policy::{Policy, shard_of, time_of, tolerates_known};
+use crate::policy::Policy;
 use crate::report::{
     Finding, FindingVerdict, Harm, RowName, Tier, TierReport, TierStatus, VerdictEffect,
     mark_not_run_if_empty, split_row,
@@ -71,7 +71,7 @@ impl<'a> Gate<'a> {
         options: &'a GateOptions,
         sides: Checkouts<'a>,
     ) -> Self {
-        let time = TimeBudget::new(time_of(&options.policy), &options.tiers);
+        let time = TimeBudget::new(options.policy.time_budget(), &options.tiers);
         Gate {
             suite,
             store,
@@ -110,7 +110,7 @@ impl<'a> Gate<'a> {
     /// Returns whether only the violations block that the change causes.
     pub(super) fn tolerates_known(&self) -> bool {
         let commits = &self.sides.commits;
-        tolerates_known(&self.options.policy) && (commits.base.is_some() || commits.adds_workspace)
+        self.options.policy.tolerates_known() && (commits.base.is_some() || commits.adds_workspace)
     }
 
     /// Returns whether nothing needs to be measured, because only comments and documents have changed.
@@ -164,7 +164,7 @@ impl<'a> Gate<'a> {
                 _ => {}
             }
         }
-        let is_whole = tier != Tier::Safety || shard_of(&self.options.policy).is_none();
+        let is_whole = tier != Tier::Safety || self.options.policy.shard().is_none();
         self.accepted.apply(&mut report, |protocol| is_whole && self.is_reached(protocol));
         Ok(report)
     }

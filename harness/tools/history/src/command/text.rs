@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{History, MetricPoint, Summary, TrialEntry, timestamp};
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::Number;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Number, ScenarioResult};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, full_tables, is_rising, legend, variants};
 use serde_json::json;
@@ -52,7 +51,7 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
 fn keys_with<T>(
     history: &History,
     entries: &[&Summary],
-    mut take: impl FnMut(&Row) -> T,
+    mut take: impl FnMut(&ScenarioResult) -> T,
 ) -> (Vec<String>, Vec<Option<T>>) {
     let mut rows = Vec::new();
     let mut taken = Vec::new();
@@ -60,15 +59,15 @@ fn keys_with<T>(
         let mut row = history.get(entry.id).ok().map(|entry| entry.row);
         taken.push(row.as_ref().map(&mut take));
         // The numbers of thousands of rows may not fit into memory.
-        row.iter_mut().for_each(Row::withhold);
+        row.iter_mut().for_each(ScenarioResult::withhold);
         rows.push(row);
     }
     (distinct_keys(entries, &rows), taken)
 }
 
 /// Returns each entry's marked key, followed by what tells its row from the others with that key.
-fn distinct_keys(entries: &[&Summary], rows: &[Option<Row>]) -> Vec<String> {
-    let mut by_key: BTreeMap<&str, (Vec<usize>, Vec<&Row>)> = BTreeMap::new();
+fn distinct_keys(entries: &[&Summary], rows: &[Option<ScenarioResult>]) -> Vec<String> {
+    let mut by_key: BTreeMap<&str, (Vec<usize>, Vec<&ScenarioResult>)> = BTreeMap::new();
     for (index, (entry, row)) in entries.iter().zip(rows).enumerate() {
         let Some(row) = row else { continue };
         let (indexes, alike) = by_key.entry(&entry.key).or_default();
@@ -88,7 +87,7 @@ fn distinct_keys(entries: &[&Summary], rows: &[Option<Row>]) -> Vec<String> {
 
 /// Returns the rate that a row's table shows, the words before it, and the p99 at that rate. A row that tries many
 /// rates has no such p99, and its average rate says little.
-fn rate_and_p99(row: &Row) -> (Option<Number>, &'static str, Option<Number>) {
+fn rate_and_p99(row: &ScenarioResult) -> (Option<Number>, &'static str, Option<Number>) {
     if row.throughput.is_some() {
         (row.number(metric::SUSTAINABLE_PER_S), "sustained ", None)
     } else if is_rising(row) {
@@ -168,7 +167,7 @@ fn task_number(known: &mut BTreeMap<String, usize>, task: String) -> usize {
 }
 
 /// Formats an entry with its origin, its table and all its metrics.
-pub(super) fn entry(summary: &Summary, row: &Row, now_ms: i64) -> String {
+pub(super) fn entry(summary: &Summary, row: &ScenarioResult, now_ms: i64) -> String {
     let mut text = format!(
         "entry {}: {} in namespace {}\nrecorded {} by run {}\ncommit {}, machine {}; kept: {}\n\n{}",
         summary.id,
@@ -263,8 +262,8 @@ mod tests {
     /// Returns a history with an entry of every kind, recorded a minute apart.
     fn history(folder: &tempfile::TempDir) -> History {
         let mut run = files::sample_run();
-        let raft = run.rows[0].clone();
-        let openraft = run.rows[1].clone();
+        let raft = run.results[0].clone();
+        let openraft = run.results[1].clone();
         let mut disturbed = raft.clone();
         disturbed.disturbed = vec!["run delay 3.1 % of wall time".into()];
         let mut interrupted = openraft.clone();
@@ -310,15 +309,15 @@ mod tests {
     fn the_listed_rate_is_the_one_that_the_run_printed() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/it/report-run/results.json");
         let mut run = files::read_results(path.as_ref()).unwrap();
-        run.rows[0].metrics.push(Metric::measured(metric::BREAKING_POINT_PER_S, 126e3, None, 1));
+        run.results[0].metrics.push(Metric::measured(metric::BREAKING_POINT_PER_S, 126e3, None, 1));
         let listed = |scenario: &str| {
-            let row = run.rows.iter().find(|row| row.plan.name == scenario).unwrap();
+            let row = run.results.iter().find(|row| row.scenario.name == scenario).unwrap();
             let folder = tempfile::tempdir().unwrap();
             let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
             history.record(&run, row, &Retention::default()).unwrap();
             (row, list(&history, &history.list(&Filter::default()).unwrap(), 0))
         };
-        let text = |row: &Row, key| row.number(key).unwrap().value_text();
+        let text = |row: &ScenarioResult, key| row.number(key).unwrap().value_text();
         let (row, shown) = listed("throughput");
         assert!(shown.contains(&format!("sustained {}", text(row, metric::SUSTAINABLE_PER_S))), "{shown}");
         let (_, shown) = listed("stress");

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{Class, Metric};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Class, Metric, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
 
 use super::{MetricSeries, Observation};
 
@@ -12,7 +11,7 @@ use super::{MetricSeries, Observation};
 pub(super) struct RowSeries {
     namespace: String,
     key: String,
-    plan: Plan,
+    scenario: Scenario,
     settings: BTreeMap<String, f64>,
     /// The maximum number of observations kept per series.
     most: usize,
@@ -55,11 +54,11 @@ pub(super) struct Adding<'a> {
 
 impl RowSeries {
     /// Creates series without metrics, which are named after `row`.
-    pub(super) fn new(namespace: &str, key: &str, row: &Row, most: usize) -> RowSeries {
+    pub(super) fn new(namespace: &str, key: &str, row: &ScenarioResult, most: usize) -> RowSeries {
         RowSeries {
             namespace: namespace.into(),
             key: key.into(),
-            plan: row.plan.clone(),
+            scenario: row.scenario.clone(),
             settings: row.settings.clone(),
             most,
             origins: Vec::new(),
@@ -69,7 +68,7 @@ impl RowSeries {
     }
 
     /// Prepares for those metrics of `row` that have one of the `names`, or for all if there are no names.
-    pub(super) fn declare(&mut self, row: &Row, names: &[&str]) {
+    pub(super) fn declare(&mut self, row: &ScenarioResult, names: &[&str]) {
         for metric in &row.metrics {
             let name = metric.key.name();
             if (names.is_empty() || names.contains(&name))
@@ -110,7 +109,7 @@ impl RowSeries {
                     better: newest.better,
                     class: newest.class,
                     fingerprint: if newest.class == Class::Exact { None } else { Some(machine.clone()) },
-                    scenario: self.plan.clone(),
+                    scenario: self.scenario.clone(),
                     settings: self.settings.clone(),
                     observations: oldest_first
                         .map(|&(origin, value)| Observation { value, ..self.origins[origin].clone() })

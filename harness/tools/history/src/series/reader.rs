@@ -6,9 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::reason_not_to_compare;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ScenarioResult, reason_not_to_compare};
+use consensus_bench_data::scenario::Scenario;
 use rusqlite::{CachedStatement, ToSql};
 use serde_json::json;
 
@@ -24,7 +23,7 @@ pub(super) const HEAD_COLUMNS: &str = "entries.id, namespace, protocol, key, run
 /// The SQL expression for the part of an outline that is in the result.
 const RESULT_OUTLINE: &str = "result_schema || json_extract(result, '$.family', '$.scenario', '$.settings')";
 
-/// The SQL expression for the part of an outline that is in the plan. Only the presence of a record matters.
+/// The SQL expression for the part of an outline that is in the scenario. Only the presence of a record matters.
 const PLAN_OUTLINE: &str = "(SELECT json_extract(plan, '$.plans', '$.features.own') \
     || (json_type(plan, '$.records') IS NULL) FROM plans WHERE entry = entries.id)";
 
@@ -131,7 +130,7 @@ impl<'a> SeriesReader<'a> {
     }
 
     /// Returns a reader that leaves out the entries whose conditions differ from those of `row`.
-    pub(super) fn only_like(self, row: &Row) -> Self {
+    pub(super) fn only_like(self, row: &ScenarioResult) -> Self {
         SeriesReader { wanted: Some(serialize_conditions(row, None)), ..self }
     }
 
@@ -186,7 +185,7 @@ impl<'a> SeriesReader<'a> {
             self.rows[known].declare(&row, self.metrics);
             index = Some(known);
         }
-        // Without a stored plan, events and sizes are inferred from the whole result.
+        // Without a stored scenario, events and sizes are inferred from the whole result.
         let needs_no_plan = row.faults.is_empty() && scenario_describes_work(&row);
         if let Some(outline) = outline.filter(|outline| outline.of_plan.is_some() || needs_no_plan) {
             self.by_outline.insert(outline, index);
@@ -226,10 +225,11 @@ impl<'a> SeriesReader<'a> {
 
 /// Serializes a row's task and everything else that may change its numbers. If an entry's timeline is lost, its id is
 /// included, so that it matches no other entry.
-fn serialize_conditions(row: &Row, entry: Option<EntryId>) -> String {
-    let Plan { target, hooks, .. } = &row.plan;
+fn serialize_conditions(row: &ScenarioResult, entry: Option<EntryId>) -> String {
+    let Scenario { target, hooks, .. } = &row.scenario;
     let alone = entry.filter(|_| row.has_lost_its_timeline());
     // A library's features are left out, so that a series continues across its versions.
     let features: Vec<_> = row.features.iter().flat_map(|features| &features.own).collect();
-    json!([row.task(), row.plan.work.topologies(), target, hooks, row.settings, features, alone]).to_string()
+    json!([row.task(), row.scenario.work.topologies(), target, hooks, row.settings, features, alone])
+        .to_string()
 }

@@ -6,8 +6,8 @@ use crate::Retention;
 const P99: &str = "response_ns_p99";
 
 /// Returns the row of a sweep for one value of its setting.
-fn swept(linger_us: f64) -> Row {
-    let mut row = files::sample_run().rows.remove(0);
+fn swept(linger_us: f64) -> ScenarioResult {
+    let mut row = files::sample_run().results.remove(0);
     row.metrics.retain(|one| [metric::RESPONSE_NS_P99, metric::THROUGHPUT_PER_S].contains(&&one.key));
     row.metrics.iter_mut().for_each(|one| one.value = linger_us);
     row.settings = [("linger_us".into(), linger_us)].into();
@@ -16,7 +16,7 @@ fn swept(linger_us: f64) -> Row {
 }
 
 /// Returns a history that has recorded these rows, a millisecond apart.
-fn history_of(folder: &tempfile::TempDir, rows: impl IntoIterator<Item = Row>) -> History {
+fn history_of(folder: &tempfile::TempDir, rows: impl IntoIterator<Item = ScenarioResult>) -> History {
     let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
     let run = files::sample_run();
     for (time, row) in (0..).zip(rows) {
@@ -32,7 +32,7 @@ fn entries(all: &[MetricSeries]) -> Vec<Vec<i64>> {
 #[test]
 fn a_row_of_a_sweep_has_the_history_of_its_own_value() {
     let folder = tempfile::tempdir().unwrap();
-    let alone = Row { variant: Vec::new(), ..swept(1.0) };
+    let alone = ScenarioResult { variant: Vec::new(), ..swept(1.0) };
     let history = history_of(&folder, [alone].into_iter().chain([1.0, 2.0, 1.0, 2.0, 2.0].map(swept)));
     let options = SeriesOptions { metric: Some(P99.into()), ..SeriesOptions::default() };
     assert_eq!(

@@ -1,7 +1,6 @@
 use consensus_bench_data::files;
 use consensus_bench_data::metric::Key;
-use consensus_bench_data::results::{Class, Metric, Outcome};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Class, Metric, Outcome, ScenarioResult};
 
 use super::*;
 use crate::{Filter, History, Retention, SeriesOptions};
@@ -10,8 +9,8 @@ const P99: &str = "response_ns_p99";
 const COUNT: &str = "messages_per_commit";
 
 /// Returns a result with a time, an exact count and no other metrics.
-fn result(p99_ns: f64, count: f64) -> Row {
-    let mut result = files::sample_run().rows.remove(0);
+fn result(p99_ns: f64, count: f64) -> ScenarioResult {
+    let mut result = files::sample_run().results.remove(0);
     let p99 = Metric { value: p99_ns, ..result.metric(&Key::parse(P99)).unwrap().clone() };
     let exact = Metric {
         key: Key::parse(COUNT),
@@ -40,7 +39,7 @@ impl Recorder {
 
     /// Records a result from the given machine, a minute after the previous one. The commit is named after its sequence
     /// number.
-    fn record(&mut self, fingerprint: &str, row: &Row) {
+    fn record(&mut self, fingerprint: &str, row: &ScenarioResult) {
         let mut run = files::sample_run();
         run.manifest.machine.fingerprint = fingerprint.into();
         run.manifest.commit = Some(format!("c{}", self.recorded));
@@ -139,10 +138,10 @@ fn runs_of_another_load_are_another_series() {
         let mut result = result(1_000.0 + noise(index), 24.0);
         if index >= 12 {
             result.metrics[0].value *= 3.0;
-            result.plan.payload_bytes *= 8;
+            result.scenario.payload_bytes *= 8;
         }
         // The description does not affect which series an entry belongs to.
-        result.plan.about = format!("text {index}");
+        result.scenario.about = format!("text {index}");
         recorder.record("m", &result);
     }
     let mut tuned = result(9_000.0, 24.0);
@@ -166,7 +165,7 @@ fn disturbed_and_incomplete_runs_are_left_out_and_counted() {
     disturbed.disturbed = vec!["run delay".into()];
     recorder.record("m", &disturbed);
     for outcome in [Outcome::Interrupted, Outcome::Failed { reason: "no leader".into() }, Outcome::Unsafe] {
-        recorder.record("m", &Row { outcome, ..result(9e9, 99.0) });
+        recorder.record("m", &ScenarioResult { outcome, ..result(9e9, 99.0) });
     }
     let lengths = |with_disturbed| {
         let all = recorder.series(&SeriesOptions { with_disturbed, metric: None });

@@ -1,8 +1,7 @@
 //! Known answers that hold only if every request counts in the phase in which it was due.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::{Phase, PhaseKind};
+use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario};
 use consensus_bench_load::reference::{REFERENCE, TAIL, TAIL_SHARE, WORK};
 
 use super::{Experiment, KnownAnswer, LOOSE_TOLERANCE, TIGHT_TOLERANCE};
@@ -29,7 +28,7 @@ pub(super) fn experiments() -> [Experiment; 3] {
     let mut late = experiment(RATE_PER_S, &[success])
         .with_setting(TAIL, LONG_TAIL_US)
         .with_setting(TAIL_SHARE, LATE_PERCENT);
-    late.plan.timeout_ms = SHORT_TIMEOUT_MS;
+    late.scenario.timeout_ms = SHORT_TIMEOUT_MS;
 
     // At twice the capacity, a request waits for as long as the overload has lasted when it is due.
     let capacity_per_s = 1e6 / OVERLOAD_WORK_US;
@@ -52,12 +51,12 @@ fn experiment(rate_per_s: f64, answers: &[KnownAnswer]) -> Experiment {
         Phase { kind, duration_s, requests, rate_per_s, ramp: None }
     };
     let phases = vec![phase(PhaseKind::Steady, STEADY_S, rate_per_s), phase(PhaseKind::Recovery, 0.6, 100.0)];
-    let plan = Plan {
+    let scenario = Scenario {
         replicas: 1,
         timeout_ms: 20_000.0,
         max_in_flight: 1_000_000,
         phases,
-        ..Plan::named("requests")
+        ..Scenario::named("requests")
     };
-    Experiment { protocol: REFERENCE, settings: Default::default(), plan, answers: answers.to_vec() }
+    Experiment { protocol: REFERENCE, settings: Default::default(), scenario, answers: answers.to_vec() }
 }

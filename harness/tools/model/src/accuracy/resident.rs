@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Plans;
+use consensus_bench_data::scenario::Scenarios;
 use consensus_bench_data::summary::MEMORY_COMMANDS;
 use consensus_bench_load::reference::{KEPT, KEPT_COMMANDS, REFERENCE};
 
@@ -20,22 +20,26 @@ const MAX_KEPT_BYTES: f64 = 65_536.0;
 const PHASE_S: f64 = 0.5;
 
 /// Returns the experiments for `kept_bytes` per command, in the order in which they run.
-pub(super) fn experiments(plans: &Plans, kept_bytes: f64) -> Result<[Experiment; 3], AccuracyError> {
+pub(super) fn experiments(scenarios: &Scenarios, kept_bytes: f64) -> Result<[Experiment; 3], AccuracyError> {
     let larger = (LARGER_FACTOR * kept_bytes).min(MAX_KEPT_BYTES);
     Ok([
-        experiment(plans, "resident memory", kept_bytes)?,
-        experiment(plans, "resident memory, a larger row", larger)?,
-        experiment(plans, "resident memory, after that row", kept_bytes)?,
+        experiment(scenarios, "resident memory", kept_bytes)?,
+        experiment(scenarios, "resident memory, a larger row", larger)?,
+        experiment(scenarios, "resident memory, after that row", kept_bytes)?,
     ])
 }
 
-fn experiment(plans: &Plans, quantity: &'static str, kept_bytes: f64) -> Result<Experiment, AccuracyError> {
-    let mut plan = plans.take("resources")?;
-    plan.replicas = 1;
-    plan.phases.iter_mut().for_each(|phase| phase.duration_s = PHASE_S);
+fn experiment(
+    scenarios: &Scenarios,
+    quantity: &'static str,
+    kept_bytes: f64,
+) -> Result<Experiment, AccuracyError> {
+    let mut scenario = scenarios.take("resources")?;
+    scenario.replicas = 1;
+    scenario.phases.iter_mut().for_each(|phase| phase.duration_s = PHASE_S);
     let bytes = kept_bytes * MEMORY_COMMANDS as f64;
     let truth = Some((bytes, LOOSE_TOLERANCE.max(TOLERATED_BYTES / bytes)));
     let answers = vec![KnownAnswer { quantity, metric: metric::RSS_BYTES_ADDED, truth }];
-    let experiment = Experiment { protocol: REFERENCE, settings: BTreeMap::new(), plan, answers };
+    let experiment = Experiment { protocol: REFERENCE, settings: BTreeMap::new(), scenario, answers };
     Ok(experiment.with_setting(KEPT, kept_bytes).with_setting(KEPT_COMMANDS, MEMORY_COMMANDS as f64))
 }

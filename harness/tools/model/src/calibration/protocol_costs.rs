@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
 use consensus_bench_run::run::{ClosedStage, RunError, VirtualCluster};
 use consensus_bench_run::settle::job_of;
@@ -92,7 +91,7 @@ pub fn measure_protocol(
     let mut cells = Vec::new();
     for replicas in sizes {
         for &payload_bytes in &design.payloads {
-            let scenario = Plan { replicas, payload_bytes, ..closed_scenario() };
+            let scenario = Scenario { replicas, payload_bytes, ..closed_scenario() };
             let job = job_of(registration, &scenario, Default::default());
             let closed = launch_serving(&job, &scenario, folder)?;
             for &clients in &design.clients {
@@ -130,8 +129,8 @@ pub fn measure_protocol(
 }
 
 /// Returns a scenario without phases, for closed loops in memory over perfect links.
-fn closed_scenario() -> Plan {
-    Plan { storage: StorageConfig::Memory, ..Plan::named("calibrate") }
+fn closed_scenario() -> Scenario {
+    Scenario { storage: StorageConfig::Memory, ..Scenario::named("calibrate") }
 }
 
 fn measure_cell(
@@ -158,7 +157,8 @@ fn measure_cell(
 /// the calibration's closed loops. Other programs can halve the speed of shared cores for minutes.
 pub fn slowness(registration: &Registration, costs: &ProtocolCosts, folder: &Path) -> Result<f64, RunError> {
     let Some(first) = costs.cells.first() else { return Ok(1.0) };
-    let scenario = Plan { replicas: first.replicas, payload_bytes: first.payload_bytes, ..closed_scenario() };
+    let scenario =
+        Scenario { replicas: first.replicas, payload_bytes: first.payload_bytes, ..closed_scenario() };
     let job = job_of(registration, &scenario, Default::default());
     let closed = launch_serving(&job, &scenario, folder)?;
     let cluster = |cell: &&FittedCell| {
@@ -188,7 +188,7 @@ fn measure_resume(
     folder: &Path,
 ) -> Result<f64, RunError> {
     let (replicas, _) = registration.protocol.descriptor().cluster_sizes;
-    let scenario = Plan { replicas, ..closed_scenario() };
+    let scenario = Scenario { replicas, ..closed_scenario() };
     let job = job_of(registration, &scenario, Default::default());
     let mut medians = Vec::with_capacity(rounds);
     for _ in 0..rounds {

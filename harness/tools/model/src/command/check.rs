@@ -21,7 +21,7 @@ use serde_json::json;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{Format, values};
-use consensus_bench_run::place::{Place, use_hosts};
+use consensus_bench_run::place::Place;
 use consensus_bench_run::serve::survey_hosts;
 
 /// The limit on the p99 of flushes that etcd's documentation recommends.
@@ -59,15 +59,12 @@ pub struct Check {
 impl Check {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        if let Some(hosts) = &self.hosts {
-            use_hosts(hosts);
-        }
         let chosen = suite.select(&self.protocol)?;
         let place = self.place.unwrap_or(Place::Processes);
         if self.format == Format::Text {
             note!("measuring for {} s …", self.duration.as_secs_f64());
         }
-        let survey = survey_hosts(suite, place, self.folder.as_deref(), self.duration)
+        let survey = survey_hosts(suite, place, self.hosts.as_deref(), self.folder.as_deref(), self.duration)
             .map_err(|error| Failure::tool(format!("the hosts can't be measured: {error}")))?;
         let expected: BTreeMap<String, ExpectedNumbers> = chosen
             .all()

@@ -9,19 +9,18 @@ use crate::model::by_simulation::{self, Simulator, spec_at};
 use crate::model::cells::has_even_arrivals;
 use crate::model::quorum_latency::{Pattern, Sites};
 use crate::model::{
-    CommitCost, DeployedModel, ModelledLoad, Move, PlaceModel, PredictError, Prediction, Setting,
-    Surroundings, deployed_text, file, predictions,
+    CommitCost, Model, ModelledLoad, Move, PlaceModel, PredictError, Prediction, Setting, Surroundings, file,
+    predictions, text,
 };
 use clap::Args;
 use consensus_bench_command::settings;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::{FileError, file_name};
 use consensus_bench_data::machine;
-use consensus_bench_data::plan::Deployment;
-use consensus_bench_data::row::Run;
+use consensus_bench_data::results::RunResults;
+use consensus_bench_data::scenario::Deployment;
 use consensus_bench_process::exit::EXIT_OK;
-use consensus_bench_process::output::with_own_command;
-use consensus_bench_process::output::{note, say};
+use consensus_bench_process::output::{note, say, with_own_command};
 use consensus_bench_run::reading::names_in_modes;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Registration, Suite};
@@ -132,12 +131,12 @@ fn parse_setting(text: &str) -> Result<(String, f64), String> {
 }
 
 /// Writes a model, and creates its folder if necessary.
-fn write_model(path: &Path, model: &DeployedModel) -> Result<(), Failure> {
+fn write_model(path: &Path, model: &Model) -> Result<(), Failure> {
     if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
         std::fs::create_dir_all(folder)
             .map_err(|source| FileError::Unwritable { path: folder.into(), source })?;
     }
-    Ok(file::write_deployed(path, model)?)
+    Ok(file::write(path, model)?)
 }
 
 impl ModelCommand {
@@ -150,14 +149,14 @@ impl ModelCommand {
         // The suite refuses unknown settings and values before anything is fitted.
         suite.clone().set(&self.protocol, &self.set.iter().cloned().collect())?;
         let store = store();
-        let mut runs: Vec<Run> = Vec::new();
+        let mut runs: Vec<RunResults> = Vec::new();
         for reference in &self.runs {
             runs.extend(store.load(reference)?.runs);
         }
-        let fitted = DeployedModel::fit(&self.protocol, &runs)?;
-        if fitted.model.places.is_empty() {
+        let fitted = Model::fit(&self.protocol, &runs)?;
+        if fitted.places.is_empty() {
             let has_rows =
-                |name: &String| runs.iter().flat_map(|run| &run.rows).any(|row| row.protocol == *name);
+                |name: &String| runs.iter().flat_map(|run| &run.results).any(|row| row.protocol == *name);
             let modes: Vec<_> = names_in_modes(&self.protocol, &*registration.protocol)
                 .into_iter()
                 .filter(has_rows)
@@ -179,7 +178,7 @@ impl ModelCommand {
         let found = self.predictions(registration, &fitted, &runs)?;
         match self.format {
             Format::Text => {
-                say!("{}", deployed_text(&fitted));
+                say!("{}", text(&fitted));
                 if !found.is_empty() {
                     say!("\n{}", predictions(&found));
                 }
@@ -205,7 +204,7 @@ impl ModelCommand {
     }
 
     /// Writes the model and returns its path. Without `--output`, a home that is read-only or full is no error.
-    fn keep(&self, model: &DeployedModel, home: &Path) -> Result<Option<PathBuf>, Failure> {
+    fn keep(&self, model: &Model, home: &Path) -> Result<Option<PathBuf>, Failure> {
         let usual = home.join(MODELS_FOLDER).join(file_name(&self.protocol, "json"));
         let path = self.output.clone().unwrap_or(usual);
         match write_model(&path, model) {
@@ -222,19 +221,19 @@ impl ModelCommand {
     fn predictions(
         &self,
         registration: &Registration,
-        fitted: &DeployedModel,
-        runs: &[Run],
+        fitted: &Model,
+        runs: &[RunResults],
     ) -> Result<Vec<(String, Prediction)>, Failure> {
         let line = step_line();
         let here = machine::describe().fingerprint;
-        let other_machine = Some(fitted.model.machine.as_str()).filter(|machine| *machine != here);
+        let other_machine = Some(fitted.machine.as_str()).filter(|machine| *machine != here);
         let mut found = Vec::new();
         for request in &self.predict {
             let before = found.len();
             let mut first_error = None;
             for (place, deployment) in fitted.places() {
                 line.set_message(place.surroundings.name_on(deployment));
-                let is_even = |cell| runs.iter().any(|run| has_even_arrivals(cell, &run.rows));
+                let is_even = |cell| runs.iter().any(|run| has_even_arrivals(cell, &run.results));
                 if matches!(request.load, ModelledLoad::Rate(_)) && place.cells.iter().any(is_even) {
                     first_error.get_or_insert(PredictError::NoLaw {
                         place: place.surroundings.name_on(deployment),
@@ -243,9 +242,10 @@ impl ModelCommand {
                     });
                     continue;
                 }
-                let rows = runs.iter().flat_map(|run| &run.rows);
-                let rows = rows.filter(|row| place.cells.iter().any(|cell| cell.scenario == row.plan.name));
-                let timeout = rows.map(|row| row.plan.timeout()).max().unwrap_or_default();
+                let rows = runs.iter().flat_map(|run| &run.results);
+                let rows =
+                    rows.filter(|row| place.cells.iter().any(|cell| cell.scenario == row.scenario.name));
+                let timeout = rows.map(|row| row.scenario.timeout()).max().unwrap_or_default();
                 let is_late = |tail_ns: f64| tail_ns > timeout.as_nanos() as f64;
                 match self.predict_in(registration, place, deployment, request, other_machine)? {
                     Ok((place, late))

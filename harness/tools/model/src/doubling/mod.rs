@@ -6,8 +6,9 @@ mod knobs;
 use std::path::Path;
 
 use consensus_bench_data::metric::{self, Kind, Part, Variant, part_of};
-use consensus_bench_data::results::{Better, Class, Knob, Metric, Number, NumberKind, Outcome};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{
+    Better, Class, Knob, Metric, Number, NumberKind, Outcome, ScenarioResult,
+};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_owned::Temporary;
@@ -40,7 +41,7 @@ pub fn count_knobs(job: &Job, knobs: &[Knob]) -> usize {
 /// the row.
 pub fn mark_knob_dependent_metrics(
     job: &Job,
-    row: &mut Row,
+    row: &mut ScenarioResult,
     knobs: &[Knob],
     folder: &Path,
     progress: &Progress,
@@ -100,7 +101,7 @@ pub fn mark_knob_dependent_metrics(
 
 /// Gives the cells of a virtual-time run the rates and names of the base's cells, in order. A metric's name includes
 /// its cell's rate, so a cell with a doubled rate would otherwise be compared with the wrong cell, or with none.
-fn align_cells_with(base: &Row, other: &mut Row) {
+fn align_cells_with(base: &ScenarioResult, other: &mut ScenarioResult) {
     let (Some(of_base), Some(of_other)) = (&base.exact, &mut other.exact) else { return };
     // Metrics are listed in the order of their cells.
     let mut listed = other.metrics.iter_mut();
@@ -126,7 +127,7 @@ impl DoubledNumber {
 }
 
 /// Returns a row's metrics that have a better direction and can be compared, plus its count of lost commands.
-fn comparable_numbers(row: &Row) -> Vec<Number> {
+fn comparable_numbers(row: &ScenarioResult) -> Vec<Number> {
     let is_judged = |metric: &&Metric| {
         let key = &metric.key;
         let is_own = !matches!(key.part(), Part::Host(_))
@@ -140,7 +141,7 @@ fn comparable_numbers(row: &Row) -> Vec<Number> {
     numbers.chain(lost).collect()
 }
 
-fn find_changes(base: &Row, doubled: &Row) -> Vec<DoubledNumber> {
+fn find_changes(base: &ScenarioResult, doubled: &ScenarioResult) -> Vec<DoubledNumber> {
     let others = comparable_numbers(doubled);
     let change = |number: Number| {
         let shown = number.metric.key.shown();

@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Deployment, Plan, Work};
 use consensus_bench_data::results::Estimate;
-use consensus_bench_data::scenario::{Arrivals, ExactPlan, StorageConfig};
+use consensus_bench_data::scenario::{Arrivals, Deployment, ExactPlan, Scenario, StorageConfig, Work};
 use consensus_bench_data::topology;
 use consensus_bench_load::ledger::Times;
 use consensus_bench_load::load_kind::LoadKind;
@@ -110,7 +109,7 @@ impl<'a> Simulator<'a> {
     }
 
     /// Returns the job of a scenario with this deployment, cluster size and number of open requests. Its protocol runs
-    /// on the deployment's machines, and its plan has timeouts only if the backlog of a card needs longer ones.
+    /// on the deployment's machines, and its scenario has timeouts only if the backlog of a card needs longer ones.
     fn job(&self, replicas: usize, clients: usize) -> Job {
         let topologies = Vec::from_iter(self.surroundings.topology.clone());
         let exact = ExactPlan {
@@ -119,13 +118,13 @@ impl<'a> Simulator<'a> {
             clients: vec![clients],
             ..ExactPlan::default()
         };
-        let plan = Plan {
+        let scenario = Scenario {
             work: Work::Exact(exact),
             deployment: self.deployment.clone(),
             payload_bytes: self.surroundings.payload_bytes,
-            ..Plan::named("model")
+            ..Scenario::named("model")
         };
-        job_of(self.registration, &plan, Default::default())
+        job_of(self.registration, &scenario, Default::default())
     }
 
     /// Replaces the topology with links of this one-way delay between all replicas, with the clients next to the
@@ -136,7 +135,7 @@ impl<'a> Simulator<'a> {
         self
     }
 
-    fn spec(&self, replicas: usize, plan: &Plan) -> Result<SimulationSpec, RunError> {
+    fn spec(&self, replicas: usize, scenario: &Scenario) -> Result<SimulationSpec, RunError> {
         let protocol = self.registration.protocol.descriptor();
         let settings = Settings::checked(self.surroundings.settings.clone(), &protocol)?;
         let mut spec = match &self.surroundings.topology {
@@ -149,8 +148,8 @@ impl<'a> Simulator<'a> {
                 spec
             }
         };
-        if plan.timing.is_some() && plan.timing().election_min > spec.timing.election_min {
-            spec.timing = plan.timing();
+        if scenario.timing.is_some() && scenario.timing().election_min > spec.timing.election_min {
+            spec.timing = scenario.timing();
         }
         spec.timing = spec.timing.set_by(&settings);
         Situation { replicas, timing: spec.timing, settings: &settings }.check(&protocol)?;
@@ -190,8 +189,8 @@ impl<'a> Simulator<'a> {
             ModelledLoad::Rate(rate_per_s) => (rate_per_s * duration_s) as usize,
         };
         let job = self.job(setting.replicas, most_open);
-        let spec = self.spec(setting.replicas, &job.plan)?;
-        let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
+        let spec = self.spec(setting.replicas, &job.scenario)?;
+        let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.scenario.payload_bytes)?;
         cluster.closed(1, WARM_UP_COMMITS)?;
         let before = cluster.observe();
         let sent = cluster.sent();

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::{Deployment, Work};
-use consensus_bench_data::results::{ExactCell, Outcome};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{Arrivals, CostsConfig, NetworkConfig, StorageConfig};
+use consensus_bench_data::results::{ExactCell, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::{Arrivals, CostsConfig, Deployment, NetworkConfig, StorageConfig, Work};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
 use consensus_bench_table::describe_machine;
@@ -176,14 +174,14 @@ pub struct MeasuredCells {
 /// Results that did not complete or that violated a guarantee have no numbers and give no cells. Probes and phases in
 /// which the generator fell behind are skipped, because they do not measure the cluster. Cells with the same size and
 /// load are merged by their geometric mean.
-pub fn cells(protocol: &str, rows: &[Row]) -> Vec<MeasuredCells> {
+pub fn cells(protocol: &str, rows: &[ScenarioResult]) -> Vec<MeasuredCells> {
     cells_with_deployments(protocol, rows).into_iter().map(|(place, _)| place).collect()
 }
 
 /// Returns the [`cells`] of each environment with its deployment. Different deployments are different environments.
 pub(super) fn cells_with_deployments(
     protocol: &str,
-    rows: &[Row],
+    rows: &[ScenarioResult],
 ) -> Vec<(MeasuredCells, Option<Deployment>)> {
     let mut places: Vec<(MeasuredCells, Option<Deployment>)> = Vec::new();
     let of_protocol = rows.iter().filter(|result| {
@@ -192,7 +190,7 @@ pub(super) fn cells_with_deployments(
     for result in of_protocol {
         for (surroundings, cell) in cells_from_result(result).into_iter().filter(|(_, cell)| cell.is_usable())
         {
-            let deployment = &result.plan.deployment;
+            let deployment = &result.scenario.deployment;
             let known =
                 places.iter().position(|(place, on)| place.surroundings == surroundings && on == deployment);
             let index = known.unwrap_or_else(|| {
@@ -203,7 +201,7 @@ pub(super) fn cells_with_deployments(
             let (place, _) = &mut places[index];
             place.cells.push(cell);
             for reason in &result.disturbed {
-                let named = format!("{}: {reason}", result.plan.name);
+                let named = format!("{}: {reason}", result.scenario.name);
                 if !place.disturbed.contains(&named) {
                     place.disturbed.push(named);
                 }
@@ -222,13 +220,15 @@ pub(super) fn cells_with_deployments(
 }
 
 /// Returns whether a cell of these rows is an open loop whose requests were evenly spaced.
-pub(crate) fn has_even_arrivals(cell: &MeasuredCell, rows: &[Row]) -> bool {
-    let is_even = |row: &Row| row.plan.name == cell.scenario && row.plan.arrivals == Arrivals::Constant;
+pub(crate) fn has_even_arrivals(cell: &MeasuredCell, rows: &[ScenarioResult]) -> bool {
+    let is_even = |row: &ScenarioResult| {
+        row.scenario.name == cell.scenario && row.scenario.arrivals == Arrivals::Constant
+    };
     matches!(cell.load, ModelledLoad::Rate(_)) && rows.iter().any(is_even)
 }
 
-fn cells_from_result(row: &Row) -> Vec<(Surroundings, MeasuredCell)> {
-    let scenario = &row.plan;
+fn cells_from_result(row: &ScenarioResult) -> Vec<(Surroundings, MeasuredCell)> {
+    let scenario = &row.scenario;
     let place = |topology: Option<&String>, costs, cores| Surroundings {
         topology: topology.cloned(),
         network: scenario.network.clone(),
@@ -250,7 +250,7 @@ fn cells_from_result(row: &Row) -> Vec<(Surroundings, MeasuredCell)> {
     cells.map(|cell| (place(None, CostsConfig::default(), 0), cell)).collect()
 }
 
-/// Converts a cell of virtual time. An open loop there sends as many requests as the plan has commits; the result is
+/// Converts a cell of virtual time. An open loop there sends as many requests as the scenario has commits; the result is
 /// `None` if those were too few to reach a steady state.
 fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<MeasuredCell> {
     let value = |key: &Key| cell.metric(key).map(|metric| metric.value);
@@ -275,7 +275,7 @@ fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Me
     })
 }
 
-fn cells_from_sweep(row: &Row) -> impl Iterator<Item = MeasuredCell> {
+fn cells_from_sweep(row: &ScenarioResult) -> impl Iterator<Item = MeasuredCell> {
     row.scalability.iter().flat_map(|found| &found.cells).map(|cell| MeasuredCell {
         replicas: cell.replicas,
         load: ModelledLoad::Clients(cell.clients),
@@ -284,41 +284,41 @@ fn cells_from_sweep(row: &Row) -> impl Iterator<Item = MeasuredCell> {
         p50_ns: None,
         p99_ns: None,
         saturated: false,
-        scenario: row.plan.name.clone(),
+        scenario: row.scenario.name.clone(),
     })
 }
 
 /// Returns a cell for each probe of a search for the knee.
-fn cells_from_curve(row: &Row) -> impl Iterator<Item = MeasuredCell> {
+fn cells_from_curve(row: &ScenarioResult) -> impl Iterator<Item = MeasuredCell> {
     let points = row.throughput.iter().flat_map(|found| &found.curve).filter(|point| point.generator_kept_up);
     points.map(|point| MeasuredCell {
-        replicas: row.plan.replicas,
+        replicas: row.scenario.replicas,
         load: ModelledLoad::Rate(point.offered_per_s),
         throughput_per_s: point.achieved_per_s,
         noise: None,
         p50_ns: Some(point.p50_ns as f64),
         p99_ns: Some(point.p99_ns as f64),
         saturated: point.achieved_per_s < MIN_ACHIEVED_SHARE * point.offered_per_s,
-        scenario: row.plan.name.clone(),
+        scenario: row.scenario.name.clone(),
     })
 }
 
 /// Returns a cell for the measured phases, if they have one constant rate.
-fn cells_from_phase(row: &Row) -> impl Iterator<Item = MeasuredCell> {
+fn cells_from_phase(row: &ScenarioResult) -> impl Iterator<Item = MeasuredCell> {
     let value = |key: &Key| row.metric(key).map(|metric| metric.value);
-    let cell = row.plan.constant_rate_per_s().and_then(|rate_per_s| {
+    let cell = row.scenario.constant_rate_per_s().and_then(|rate_per_s| {
         if value(metric::ACHIEVED_OVER_OFFERED).is_some_and(|achieved| achieved < ACHIEVED_AT_LEAST) {
             return None;
         }
         Some(MeasuredCell {
-            replicas: row.plan.replicas,
+            replicas: row.scenario.replicas,
             load: ModelledLoad::Rate(rate_per_s),
             saturated: value(metric::THROUGHPUT_PER_S)? < MIN_ACHIEVED_SHARE * rate_per_s,
             throughput_per_s: value(metric::THROUGHPUT_PER_S)?,
             noise: None,
             p50_ns: Some(value(metric::RESPONSE_NS_P50)?),
             p99_ns: Some(value(metric::RESPONSE_NS_P99)?),
-            scenario: row.plan.name.clone(),
+            scenario: row.scenario.name.clone(),
         })
     });
     cell.into_iter()
@@ -374,9 +374,9 @@ mod tests {
             consensus_bench_data::files::SAMPLE,
         )
         .unwrap();
-        let mut row = run.rows[0].clone();
-        row.plan.phases.iter_mut().for_each(|phase| phase.ramp = None);
-        let count = |row: &Row| {
+        let mut row = run.results[0].clone();
+        row.scenario.phases.iter_mut().for_each(|phase| phase.ramp = None);
+        let count = |row: &ScenarioResult| {
             cells("raft-rs", std::slice::from_ref(row)).iter().map(|place| place.cells.len()).sum::<usize>()
         };
         assert_eq!(count(&row), 1);

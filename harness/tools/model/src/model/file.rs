@@ -3,10 +3,8 @@
 use std::path::Path;
 
 use consensus_bench_data::files::{Document, FileError, write_atomically};
-use consensus_bench_data::plan::Deployment;
-use serde::Deserialize;
 
-use super::{DeployedModel, Model, PlaceModel};
+use super::Model;
 
 /// The version of the file format of [`Model`]. Files of a later version are refused. Version 2 added
 /// `deployments`.
@@ -14,27 +12,8 @@ pub const SCHEMA_VERSION: u32 = 2;
 
 const MODEL_DOCUMENT: Document = Document { what: "performance model", version: SCHEMA_VERSION };
 
-/// The fields of the file: those of a [`Model`], and the deployment of each place.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct StoredModel {
-    schema_version: u32,
-    protocol: String,
-    runs: Vec<String>,
-    machine: String,
-    places: Vec<PlaceModel>,
-    /// The laws already include the effect of a deployment, so a reader only checks its form.
-    #[serde(default, rename = "deployments")]
-    _deployments: Vec<Option<Deployment>>,
-}
-
 /// Writes a model atomically.
 pub fn write(path: &Path, model: &Model) -> Result<(), FileError> {
-    write_deployed(path, &model.clone().into())
-}
-
-/// Writes a model with its deployments atomically.
-pub(crate) fn write_deployed(path: &Path, model: &DeployedModel) -> Result<(), FileError> {
     let unwritable = |source| FileError::Unwritable { path: path.into(), source };
     let text = serde_json::to_string_pretty(model).map_err(|error| unwritable(error.into()))?;
     // Never write a file that would be refused when it is read.
@@ -53,9 +32,7 @@ pub fn parse(path: &Path, text: &[u8]) -> Result<Model, FileError> {
 }
 
 /// Refuses laws that would predict an invalid time or panic.
-fn check_laws(path: &Path, stored: StoredModel) -> Result<Model, FileError> {
-    let StoredModel { schema_version, protocol, runs, machine, places, .. } = stored;
-    let model = Model { schema_version, protocol, runs, machine, places };
+fn check_laws(path: &Path, model: Model) -> Result<Model, FileError> {
     for place in &model.places {
         let closed = place.closed.iter().all(|chosen| chosen.laws().all(|law| law.is_valid()));
         let open = place.open.iter().all(|chosen| chosen.laws().all(|law| law.is_valid()));

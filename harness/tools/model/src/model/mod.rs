@@ -19,18 +19,15 @@ mod text;
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::inner::ToInner;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 pub use cells::{MeasuredCell, MeasuredCells, ModelledLoad, Surroundings};
 pub use folds::{ChosenLaw, ErrorSummary, HeldOut, Move, PredictedQuantity, Standing};
-pub(crate) use text::deployed_text;
 pub use text::{place_text, predictions, text};
 
-use consensus_bench_data::plan::Deployment;
-use consensus_bench_data::results::Estimate;
-use consensus_bench_data::row::Run;
+use consensus_bench_data::results::{Estimate, RunResults};
+use consensus_bench_data::scenario::Deployment;
 use consensus_bench_table::quantity;
 
 use closed::{CycleLaw, SizeParameters};
@@ -50,16 +47,9 @@ pub struct Model {
     pub machine: String,
     /// A model for each environment in which something was measured.
     pub places: Vec<PlaceModel>,
-}
-
-/// A model with the deployment of each of its places, for which the released [`Surroundings`] have no field.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct DeployedModel {
-    #[serde(flatten)]
-    pub(crate) model: Model,
     /// The deployments, in the order of the places. The list is empty if no place has one.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    deployments: Vec<Option<Deployment>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deployments: Vec<Option<Deployment>>,
 }
 
 /// The model of one environment.
@@ -160,34 +150,20 @@ pub enum PredictError {
 }
 
 impl Model {
-    /// Fits a model to all results of a protocol. An environment with too few cells gets no law, but a note on what to
-    /// run. Machine-dependent times must all come from one machine. Results of different commits are fitted together,
-    /// with a note.
-    pub fn fit(protocol: &str, runs: &[impl ToInner<Run>]) -> Result<Model, FitError> {
-        DeployedModel::fit(protocol, runs).map(|fitted| fitted.model)
-    }
-}
-
-impl From<Model> for DeployedModel {
-    fn from(model: Model) -> Self {
-        DeployedModel { model, deployments: Vec::new() }
-    }
-}
-
-impl DeployedModel {
     /// Returns each place with its deployment.
     pub(crate) fn places(&self) -> impl Iterator<Item = (&PlaceModel, Option<&Deployment>)> {
         let deployment = |index: usize| self.deployments.get(index).and_then(Option::as_ref);
-        self.model.places.iter().enumerate().map(move |(index, place)| (place, deployment(index)))
+        self.places.iter().enumerate().map(move |(index, place)| (place, deployment(index)))
     }
 
-    /// Fits a model as [`Model::fit`] describes.
-    pub(crate) fn fit(protocol: &str, runs: &[impl ToInner<Run>]) -> Result<DeployedModel, FitError> {
-        let runs = &runs.iter().map(ToInner::to_inner).collect::<Vec<_>>();
+    /// Fits a model to all results of a protocol. An environment with too few cells gets no law, but a note on what to
+    /// run. Machine-dependent times must all come from one machine. Results of different commits are fitted together,
+    /// with a note.
+    pub fn fit(protocol: &str, runs: &[RunResults]) -> Result<Model, FitError> {
         let mut timed_machines = BTreeSet::new();
         let mut commits = BTreeSet::new();
         for run in runs {
-            let places = cells::cells(protocol, &run.rows);
+            let places = cells::cells(protocol, &run.results);
             if !places.is_empty() {
                 commits.insert(run.manifest.commit.clone().unwrap_or_else(|| "unknown".into()));
             }
@@ -201,7 +177,7 @@ impl DeployedModel {
         }
         let commits: Vec<String> = commits.into_iter().collect();
         let mixed = (commits.len() > 1).then(|| format!("runs of several commits: {}", commits.join(", ")));
-        let results: Vec<_> = runs.iter().flat_map(|run| run.rows.iter().cloned()).collect();
+        let results: Vec<_> = runs.iter().flat_map(|run| run.results.iter().cloned()).collect();
         let (mut places, mut deployments): (Vec<_>, Vec<_>) =
             cells::cells_with_deployments(protocol, &results).into_iter().unzip();
         if deployments.iter().all(Option::is_none) {
@@ -209,14 +185,14 @@ impl DeployedModel {
         }
         places.iter_mut().for_each(|place| place.disturbed.extend(mixed.clone()));
         let first = || runs.first().map(|run| run.manifest.machine.fingerprint.clone());
-        let model = Model {
+        Ok(Model {
             schema_version: file::SCHEMA_VERSION,
             protocol: protocol.into(),
             runs: runs.iter().map(|run| run.run_id.clone()).collect(),
             machine: timed_machines.pop_first().or_else(first).unwrap_or_default(),
             places: places.into_iter().map(|measured| PlaceModel::fit(protocol, measured)).collect(),
-        };
-        Ok(DeployedModel { model, deployments })
+            deployments,
+        })
     }
 }
 

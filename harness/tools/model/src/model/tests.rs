@@ -59,6 +59,7 @@ fn model() -> Model {
         runs: vec!["20260101-000000-model".into()],
         machine: "0123456789ab".into(),
         places: vec![place(surroundings(None), cells()), place(surroundings(Some("lan")), few)],
+        deployments: Vec::new(),
     }
 }
 
@@ -69,9 +70,9 @@ fn predict(place: &PlaceModel, replicas: usize, load: ModelledLoad) -> Predictio
 #[test]
 fn mixed_machines_are_refused_and_mixed_commits_are_noted() {
     let mut run = consensus_bench_data::files::sample_run();
-    run.rows[0].plan.phases.iter_mut().for_each(|phase| phase.ramp = None);
+    run.results[0].scenario.phases.iter_mut().for_each(|phase| phase.ramp = None);
     let mut other = run.clone();
-    let fit = |other: &Run| Model::fit("raft-rs", &[run.clone(), other.clone()]);
+    let fit = |other: &RunResults| Model::fit("raft-rs", &[run.clone(), other.clone()]);
     assert_eq!(fit(&other).unwrap().places[0].disturbed, [""; 0]);
     other.manifest.commit = Some("0badc0de".into());
     assert_eq!(fit(&other).unwrap().places[0].disturbed, ["runs of several commits: 0badc0de, 4da0dbb+"]);
@@ -82,7 +83,7 @@ fn mixed_machines_are_refused_and_mixed_commits_are_noted() {
         "times of raft-rs from several machines (0f3a9c21d4e7, another): give runs from a single machine"
     );
     // A run without times of this protocol may come from any machine.
-    other.rows.retain(|result| result.protocol != "raft-rs");
+    other.results.retain(|result| result.protocol != "raft-rs");
     assert!(fit(&other).is_ok());
 }
 

@@ -1,26 +1,20 @@
 //! Formats a model and its predictions for a terminal.
 
-use consensus_bench_data::plan::Deployment;
 use consensus_bench_data::results::Estimate;
+use consensus_bench_data::scenario::Deployment;
 use consensus_bench_table::{Table, quantity};
 
 use super::closed::SizeParameters;
 use super::folds::{ChosenLaw, CrossValidation};
-use super::{DeployedModel, ErrorSummary, Model, ModelledLoad, PlaceModel, Prediction};
+use super::{ErrorSummary, Model, ModelledLoad, PlaceModel, Prediction};
 
 const ERROR_HEADS: [&str; 5] = ["loops", "quantity", "held out", "median error", "worst"];
 const PREDICTION_HEADS: [&str; 8] = ["place", "n", "load", "commits/s", "p50", "p99", "CPU/commit", "by"];
 
 /// Formats a whole model: its input, its laws and their errors.
 pub fn text(model: &Model) -> String {
-    deployed_text(&model.clone().into())
-}
-
-/// Formats a whole model, with the deployments in the names of its places.
-pub(crate) fn deployed_text(fitted: &DeployedModel) -> String {
-    let model = &fitted.model;
     let mut lines = vec![format!("{}, from {}", model.protocol, model.runs.join(", "))];
-    for (place, deployment) in fitted.places() {
+    for (place, deployment) in model.places() {
         lines.push(String::new());
         lines.extend(place_lines(place, deployment));
     }

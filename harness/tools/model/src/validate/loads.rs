@@ -4,8 +4,7 @@
 use std::f64::consts::LN_2;
 use std::time::Duration;
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::{NetworkConfig, StorageConfig, TransportKind};
+use consensus_bench_data::scenario::{NetworkConfig, Scenario, StorageConfig, TransportKind};
 use consensus_bench_load::load_kind::LoadKind as LoopKind;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::Registration;
@@ -94,16 +93,16 @@ impl ValidationLoad {
 
     /// Returns the load's scenario for a protocol, without phases. It has three replicas, or the nearest size that the
     /// protocol supports.
-    pub fn scenario(&self, registration: &Registration) -> Plan {
+    pub fn scenario(&self, registration: &Registration) -> Scenario {
         let is_server = is_server(&*registration.protocol);
         let kind = if is_server { TransportKind::Tcp } else { TransportKind::default() };
-        Plan {
+        Scenario {
             replicas: registration.sizes_near(&[3]).first().copied().unwrap_or(3),
             network: NetworkConfig { kind, delay_ms: self.delay_ms, ..NetworkConfig::default() },
             storage: self.storage,
             // Longer than any outage, so that clients retry until the cluster has recovered.
             timeout_ms: 8_000.0,
-            ..Plan::named(&format!("validate_{}", self.name))
+            ..Scenario::named(&format!("validate_{}", self.name))
         }
     }
 }
@@ -150,7 +149,7 @@ mod tests {
     fn no_load_is_one_that_costs_are_fitted_to() {
         let fitted = CalibrationDesign::default();
         for load in loads() {
-            let scenario = Plan::named(load.name);
+            let scenario = Scenario::named(load.name);
             assert!(!fitted.payloads.contains(&scenario.payload_bytes));
             if let ValidationLoadKind::Closed(clients) = load.kind {
                 assert!(!fitted.clients.contains(&clients), "{}", load.name);

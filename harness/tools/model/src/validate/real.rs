@@ -4,8 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::{Clock, Event, EventKind, EventLoad, Plan, Work};
-use consensus_bench_data::scenario::{FaultKind, FaultTarget, StorageConfig};
+use consensus_bench_data::scenario::{
+    Clock, Event, EventKind, EventLoad, FaultKind, FaultTarget, Scenario, StorageConfig, Work,
+};
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::Progress;
@@ -54,7 +55,7 @@ pub(super) fn run(
     folder: &Path,
 ) -> Result<Block, RunError> {
     // Each block gets its own seed, so that blocks do not repeat the same arrivals.
-    let scenario = Plan { seed: number as u64 + 1, ..load.scenario(registration) };
+    let scenario = Scenario { seed: number as u64 + 1, ..load.scenario(registration) };
     let resume_ns = calibration.machine_times.resume.median();
     let has_logs = scenario.storage == StorageConfig::Wal;
     let flushes = || measure_rare_flushes(folder, FLUSH_ROUNDS, resume_ns, load.pause());
@@ -77,14 +78,15 @@ type BlockValues = (Vec<(ComparedQuantity, f64)>, bool);
 
 fn crash_block(
     registration: &Registration,
-    mut plan: Plan,
+    mut scenario: Scenario,
     rate_per_s: f64,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
     let lasts_s = if is_server(&*registration.protocol) { SERVER_DOWNTIME_S } else { LIBRARY_DOWNTIME_S };
-    plan.work = leader_crash_work(rate_per_s, lasts_s);
-    let result =
-        complete(job_of(registration, &plan, Default::default()).run_sleeping(folder, &Progress::default()))?;
+    scenario.work = leader_crash_work(rate_per_s, lasts_s);
+    let result = complete(
+        job_of(registration, &scenario, Default::default()).run_sleeping(folder, &Progress::default()),
+    )?;
     let cycles = result.faults.iter().flat_map(|fault| &fault.cycles);
     let times: Vec<u64> = cycles.filter_map(|cycle| cycle.first_commit_ns).collect();
     let mean = times.iter().sum::<u64>() as f64 / times.len() as f64;
@@ -94,12 +96,12 @@ fn crash_block(
 
 fn open_block(
     registration: &Registration,
-    plan: &Plan,
+    scenario: &Scenario,
     rate_per_s: f64,
     effort: ValidationEffort,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
-    let job = job_of(registration, plan, Default::default());
+    let job = job_of(registration, scenario, Default::default());
     let result = measure_open(&job, rate_per_s, WARM_UP, Duration::from_secs_f64(effort.block_s), folder)?;
     let value = |key: &Key| result.metric(key).map(|metric| metric.value);
     let named =
@@ -110,13 +112,13 @@ fn open_block(
 
 fn closed_block(
     registration: &Registration,
-    plan: &Plan,
+    scenario: &Scenario,
     clients: usize,
     effort: ValidationEffort,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
-    let job = job_of(registration, plan, Default::default());
-    let closed = launch_serving(&job, plan, folder)?;
+    let job = job_of(registration, scenario, Default::default());
+    let closed = launch_serving(&job, scenario, folder)?;
     let probe =
         BlockShape::round(clients, (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS));
     let block =

@@ -1,6 +1,6 @@
 //! The steps of `profile`, with their durations.
 
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::Work;
 use consensus_bench_load::progress::Step;
 use consensus_bench_run::duration::Estimator;
 use consensus_bench_run::job::Job;
@@ -26,7 +26,7 @@ impl MakeProfile {
         let sampled_s = self.duration.as_secs_f64() / jobs.len() as f64;
         let mut profile = |job: &Job| match is_simulated(job) {
             true => {
-                let runs = if job.plan.work == Work::Path { WORKLOAD_RUNS } else { SCENARIO_RUNS };
+                let runs = if job.scenario.work == Work::Path { WORKLOAD_RUNS } else { SCENARIO_RUNS };
                 sampled_s + AROUND_SIMULATED_S + runs * estimator.job_s(job)
             }
             false => {
@@ -43,7 +43,8 @@ impl MakeProfile {
     /// Returns the workloads whose growth is measured: those of the jobs, or with `--growth` all that their protocol has.
     pub(super) fn growing_paths(&self, jobs: &[Job]) -> Vec<&'static CodePath> {
         let protocol = protocol_of(&jobs[0]);
-        let is_profiled = |name| jobs.iter().any(|job| job.plan.work == Work::Path && job.plan.name == name);
+        let is_profiled =
+            |name| jobs.iter().any(|job| job.scenario.work == Work::Path && job.scenario.name == name);
         let grows = |path: &&CodePath| !path.at_each_size().is_empty() && path.is_taken_by(&protocol);
         PATHS.iter().filter(|path| self.growth || is_profiled(path.name)).filter(grows).collect()
     }

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Variant};
-use consensus_bench_data::results::{Number, OF_PROGRAMS, Outcome};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Number, OF_PROGRAMS, Outcome, ScenarioResult};
 use consensus_bench_table::{
     Answer, Grid, NAME_CLASH_WARNING, NO_BREAK, WIDE_MARK, bounds_legend, describe_conditions,
     faults_not_measured, held_back, machines_note, missing_numbers, quantity, read_notes, response_notes,
@@ -38,13 +37,13 @@ pub enum Extent {
 }
 
 /// Renders the tables of each scenario, in order of first appearance.
-pub fn brief_tables<'a>(rows: impl IntoIterator<Item = &'a Row>) -> String {
+pub fn brief_tables<'a>(rows: impl IntoIterator<Item = &'a ScenarioResult>) -> String {
     tables_with_new_notes(rows, Extent::Whole, &mut BTreeSet::new())
 }
 
 /// Renders the tables without the legends and notes that are already in `said`, and adds the new ones to `said`.
 pub fn tables_with_new_notes<'a>(
-    rows: impl IntoIterator<Item = &'a Row>,
+    rows: impl IntoIterator<Item = &'a ScenarioResult>,
     extent: Extent,
     said: &mut BTreeSet<String>,
 ) -> String {
@@ -137,7 +136,7 @@ fn heading(rows: &Rows, answer: &Answer) -> String {
 
 /// Returns the network and the storage if all rows have the same, so that the heading can name them once.
 fn common_network_and_storage(rows: &Rows) -> Option<String> {
-    let of = |row: &&Row| format!("{}, {}", row.network_name(), row.plan.storage.name());
+    let of = |row: &&ScenarioResult| format!("{}, {}", row.network_name(), row.scenario.storage.name());
     let places: BTreeSet<String> = rows.all.iter().map(of).collect();
     places.into_iter().next().filter(|first| rows.all.iter().all(|row| of(row) == *first))
 }

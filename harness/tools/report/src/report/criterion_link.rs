@@ -73,7 +73,7 @@ mod tests {
         std::fs::write(&report, "").unwrap();
         let store = Store { home: home.clone(), committed: None, fingerprint: String::new() };
         let mut run = samples::run();
-        run.rows.truncate(1);
+        run.results.truncate(1);
         let material = || Material::of_run(&store, run.clone(), &folder);
         assert!(!page(&material()).contains("Criterion"));
 

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::results::Metric;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Metric, ScenarioResult};
 use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};
 
@@ -35,7 +34,7 @@ pub(super) fn section(material: &Material, looks: &Appearances) -> Option<Markup
 }
 
 fn table(rows: &Rows, looks: &Appearances) -> Option<Markup> {
-    let of_hosts: Vec<(&Row, BTreeMap<String, Vec<&Metric>>)> =
+    let of_hosts: Vec<(&ScenarioResult, BTreeMap<String, Vec<&Metric>>)> =
         rows.shown().map(|result| (result, by_host(result))).filter(|(_, hosts)| !hosts.is_empty()).collect();
     if of_hosts.is_empty() {
         return None;
@@ -57,7 +56,7 @@ fn table(rows: &Rows, looks: &Appearances) -> Option<Markup> {
 }
 
 /// Groups the metrics that belong to a single host or generator by its name.
-fn by_host(row: &Row) -> BTreeMap<String, Vec<&Metric>> {
+fn by_host(row: &ScenarioResult) -> BTreeMap<String, Vec<&Metric>> {
     let mut hosts: BTreeMap<String, Vec<&Metric>> = BTreeMap::new();
     for metric in row.sound_metrics() {
         if let Part::Host(host) = metric.key.part() {

@@ -3,16 +3,13 @@
 
 mod together;
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use consensus_bench_advise::{advice, kept_advice};
 use consensus_bench_data::analysis::rankings_of;
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{Advice, Ranking};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{Advice, Ranking, RunResults, ScenarioResult};
 use consensus_bench_history::{
     AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, Lookback, Trend, Trends,
 };
@@ -41,7 +38,7 @@ pub struct Material {
     /// The run's folder, or `None` for several runs or a baseline.
     pub folder: Option<PathBuf>,
     /// The runs.
-    pub runs: Vec<Run>,
+    pub runs: Vec<RunResults>,
     /// The rankings of protocols by metric, over the results of all runs.
     pub rankings: Vec<Ranking>,
     /// The response times of the measured phases.
@@ -93,19 +90,13 @@ pub struct Rows<'a> {
     /// The title for headings: the name, with a number if earlier rows did other work under the same name.
     pub title: String,
     /// All rows, including those without numbers.
-    pub all: Vec<&'a Row>,
+    pub all: Vec<&'a ScenarioResult>,
     names: RowNames<'a>,
-}
-
-impl ToInner<Material> for Material {
-    fn to_inner(&self) -> Cow<'_, Material> {
-        Cow::Borrowed(self)
-    }
 }
 
 impl Material {
     /// Creates material from results alone.
-    pub fn of_runs(name: &str, runs: Vec<Run>) -> Material {
+    pub fn of_runs(name: &str, runs: Vec<RunResults>) -> Material {
         Material {
             name: name.into(),
             folder: None,
@@ -148,7 +139,7 @@ impl Material {
     }
 
     /// Creates material from a run that is already loaded, and reads the other files in its folder.
-    pub fn of_run(store: &Store, run: Run, folder: &Path) -> Material {
+    pub fn of_run(store: &Store, run: RunResults, folder: &Path) -> Material {
         let mut material =
             Material { folder: Some(folder.into()), ..Material::of_runs(&run.run_id.clone(), vec![run]) };
         material.read_for_run(folder);
@@ -173,8 +164,8 @@ impl Material {
     }
 
     /// Returns all results, in the order in which they ran.
-    pub fn results(&self) -> impl Iterator<Item = &Row> {
-        self.runs.iter().flat_map(|run| &run.rows)
+    pub fn results(&self) -> impl Iterator<Item = &ScenarioResult> {
+        self.runs.iter().flat_map(|run| &run.results)
     }
 
     /// Returns the runs with their name, in the form that comparisons take.
@@ -184,8 +175,9 @@ impl Material {
 
     /// Returns the material without the rows whose scenario did other work, or had other events, in `other`.
     pub(super) fn comparable_to(&self, other: &Material) -> Material {
-        let differs = |row: &Row| {
-            let mut namesakes = other.results().filter(|one| one.plan.name == row.plan.name).peekable();
+        let differs = |row: &ScenarioResult| {
+            let mut namesakes =
+                other.results().filter(|one| one.scenario.name == row.scenario.name).peekable();
             namesakes.peek().is_some() && !namesakes.any(|one| share_a_table(one, row))
         };
         let mut comparable = self.clone();
@@ -193,12 +185,12 @@ impl Material {
         comparable
     }
 
-    fn drop_rows(&mut self, is_dropped: impl Fn(&Row) -> bool) {
-        self.runs.iter_mut().for_each(|run| run.rows.retain(|row| !is_dropped(row)));
+    fn drop_rows(&mut self, is_dropped: impl Fn(&ScenarioResult) -> bool) {
+        self.runs.iter_mut().for_each(|run| run.results.retain(|row| !is_dropped(row)));
     }
 
     /// Returns the runs as they are stored in their files.
-    pub fn stored(&self) -> Vec<&Run> {
+    pub fn stored(&self) -> Vec<&RunResults> {
         self.runs.iter().collect()
     }
 
@@ -240,10 +232,10 @@ impl Material {
     }
 
     fn read_percentiles(&mut self, run: usize, folder: &Path) {
-        for result in self.runs[run].rows.iter().filter(|result| shows_numbers(result)) {
+        for result in self.runs[run].results.iter().filter(|result| shows_numbers(result)) {
             match histogram_log::read_measured(result, folder, "response") {
                 Ok(Some(times)) if !times.is_empty() => self.percentiles.push(Percentiles {
-                    scenario: result.plan.name.clone(),
+                    scenario: result.scenario.name.clone(),
                     row: result.row_name(),
                     times,
                 }),
@@ -255,11 +247,11 @@ impl Material {
                 if let Ok(Some(times)) = histogram_log::read_measured(result, folder, tag) {
                     let generator = tag.split_once(OF).map_or("", |(_, name)| name);
                     let row = format!("{}{}", generator_prefix(&result.row_name()), generator);
-                    self.percentiles.push(Percentiles { scenario: result.plan.name.clone(), row, times });
+                    self.percentiles.push(Percentiles { scenario: result.scenario.name.clone(), row, times });
                 }
             }
             if let Ok(Some(delays)) = histogram_log::read_measured(result, folder, MACHINE_TAG) {
-                add_machine_times(&mut self.percentiles, &result.plan.name, delays);
+                add_machine_times(&mut self.percentiles, &result.scenario.name, delays);
             }
         }
     }
@@ -307,12 +299,12 @@ fn add_machine_times(percentiles: &mut Vec<Percentiles>, scenario: &str, delays:
 
 impl<'a> Rows<'a> {
     /// Returns the rows whose numbers may be shown.
-    pub fn shown(&self) -> impl Iterator<Item = &'a Row> {
+    pub fn shown(&self) -> impl Iterator<Item = &'a ScenarioResult> {
         self.all.iter().copied().filter(|result| shows_numbers(result))
     }
 
     /// Returns a row's name in this scenario: its protocol, and what tells it from that protocol's other rows.
-    pub fn name_of(&self, row: &Row) -> String {
+    pub fn name_of(&self, row: &ScenarioResult) -> String {
         self.names.of(row)
     }
 
@@ -324,10 +316,10 @@ impl<'a> Rows<'a> {
 
 /// Groups rows by scenario, in order of first appearance. Rows with the same scenario name but other events form
 /// separate groups.
-pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Rows<'a>> {
+pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Rows<'a>> {
     let mut counts = BTreeMap::new();
-    let titled = |all: Vec<&'a Row>| {
-        let scenario = all[0].plan.name.as_str();
+    let titled = |all: Vec<&'a ScenarioResult>| {
+        let scenario = all[0].scenario.name.as_str();
         let title = match *counts.entry(scenario).and_modify(|count| *count += 1).or_insert(1) {
             1 => scenario.into(),
             number => format!("{scenario} (plan {number})"),
@@ -337,14 +329,11 @@ pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ro
     by_table(rows, |_, _| true).into_iter().map(titled).collect()
 }
 
-/// Returns the rankings of the runs. A single finished run has stored its rankings, so they are not computed again,
-/// unless it has a disturbed row, whose times earlier versions have ranked.
-fn stored_or_computed_rankings(runs: &[Run]) -> Vec<Ranking> {
+/// Returns the rankings of the runs. A single finished run has stored its rankings, so they are not computed again.
+fn stored_or_computed_rankings(runs: &[RunResults]) -> Vec<Ranking> {
     match runs {
-        [Run { analysis: Some(analysis), rows, .. }] if rows.iter().all(|row| row.disturbed.is_empty()) => {
-            analysis.rankings.clone()
-        }
-        _ => rankings_of(runs.iter().flat_map(|run| &run.rows)),
+        [RunResults { analysis: Some(analysis), .. }] => analysis.rankings.clone(),
+        _ => rankings_of(runs.iter().flat_map(|run| &run.results)),
     }
 }
 
@@ -353,13 +342,13 @@ fn load_trends(history: &Path, material: &Material) -> Result<Vec<Trend>, Histor
     let Some(history) = History::open_existing(history)? else { return Ok(Vec::new()) };
     let mut protocols: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for row in material.results() {
-        protocols.entry(&row.plan.name).or_default().insert(&row.protocol);
+        protocols.entry(&row.scenario.name).or_default().insert(&row.protocol);
     }
     let mut all = AllSeries::default();
     for run in &material.runs {
         let here = &run.manifest.machine.fingerprint;
-        for row in run.rows.iter().filter(|row| row.plan.work.needs_phases()) {
-            let limit = MAX_HISTORY_ENTRIES.div_ceil(protocols[row.plan.name.as_str()].len() as u32);
+        for row in run.results.iter().filter(|row| row.scenario.work.needs_phases()) {
+            let limit = MAX_HISTORY_ENTRIES.div_ceil(protocols[row.scenario.name.as_str()].len() as u32);
             let lookback = Lookback { metrics: TRENDS_OF.into(), limit: Some(limit), ..Lookback::default() };
             all.series.extend(history.series_like(row, &lookback)?.into_iter().filter(|series| {
                 series.observations.len() > 1 && series.fingerprint.as_ref().is_none_or(|known| known == here)

@@ -6,9 +6,8 @@ use std::iter::once;
 use std::path::Path;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::TIMELINE;
-use consensus_bench_data::results::Number;
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{Number, RunResults, ScenarioResult};
+use consensus_bench_data::scenario::TIMELINE;
 use consensus_bench_data::sharing::shared_command;
 use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_history::timestamp;
@@ -286,12 +285,12 @@ pub(super) fn manifest(material: &Material) -> Markup {
     }
 }
 
-fn format_settings(row: &Row) -> String {
+fn format_settings(row: &ScenarioResult) -> String {
     let settings = row.settings.iter().map(|(name, value)| format!("{name} = {value}"));
     settings.collect::<Vec<_>>().join(", ")
 }
 
-fn run_manifest(run: &Run) -> Markup {
+fn run_manifest(run: &RunResults) -> Markup {
     let manifest = &run.manifest;
     let machine = &manifest.machine;
     let facts = [
@@ -317,17 +316,17 @@ fn run_manifest(run: &Run) -> Markup {
     ];
     let table = Table::new(&[]).with_rows(facts.map(|(name, value)| [name.to_string(), value]));
     let with_timeline =
-        run.rows.iter().filter(|result| result.faults.iter().any(|one| one.fault == TIMELINE));
+        run.results.iter().filter(|result| result.faults.iter().any(|one| one.fault == TIMELINE));
     let timelines: BTreeSet<_> =
-        with_timeline.map(|result| (&result.plan.name, &result.plan.about)).collect();
+        with_timeline.map(|result| (&result.scenario.name, &result.scenario.about)).collect();
     html! {
         (table.of_class("facts-table").scrolling(format!("Manifest of {}", run.run_id)).html())
         @for (name, about) in timelines { p { "The timeline of " (name) ": " (about) } }
-        @if run.rows.iter().any(|result| !result.settings.is_empty()) {
+        @if run.results.iter().any(|result| !result.settings.is_empty()) {
             p { "Settings that differ from the defaults:" }
             ul {
-                @for result in run.rows.iter().filter(|result| !result.settings.is_empty()) {
-                    li { (result.plan.name) " " (result.row_name()) ": "
+                @for result in run.results.iter().filter(|result| !result.settings.is_empty()) {
+                    li { (result.scenario.name) " " (result.row_name()) ": "
                         (format_settings(result)) }
                 }
             }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::read_results;
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_profile::{
     FoundProfile, Frame, ProfileFiles, ProfiledWorkload, Samples, Stack, attribute,
 };
@@ -17,7 +17,7 @@ pub fn folder() -> PathBuf {
 }
 
 /// Returns the stored run's results.
-pub fn run() -> Run {
+pub fn run() -> RunResults {
     read_results(&folder().join("results.json")).unwrap()
 }
 
@@ -28,12 +28,12 @@ pub fn material() -> Material {
 }
 
 /// Returns the stored run's rows.
-pub fn rows() -> Vec<Row> {
-    run().rows
+pub fn rows() -> Vec<ScenarioResult> {
+    run().results
 }
 
 /// Returns material with only the run's results.
-pub fn material_from_results(name: &str, run: Run) -> Material {
+pub fn material_from_results(name: &str, run: RunResults) -> Material {
     Material::of_runs(name, vec![run])
 }
 

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use consensus_bench_data::analysis::prints_alike;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{
-    Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, guarantee_in_words, verdict_of,
+    Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words,
+    verdict_of,
 };
-use consensus_bench_data::row::Row;
 use consensus_bench_table::is_rising;
 use consensus_bench_table::quantity::{self, NOTHING};
 
@@ -212,7 +212,7 @@ impl BoardGroup {
         if let Some(all) = named_with_first(&equals) {
             return format!("{all} are the same");
         }
-        // Rankings that older versions stored may order values that print alike.
+        // A stored ranking may order values that print alike.
         if let Some(all) =
             named_with_first(&|row| row.place.is_some() && (row.place == first.place || is_alike(row)))
         {
@@ -282,13 +282,13 @@ fn join_with_and(names: &[&str]) -> String {
 }
 
 /// Returns a metric of a result with its bounds, or `None` if it has no number.
-pub(super) fn metric_of(row: &Row, key: &Key) -> Option<Metric> {
+pub(super) fn metric_of(row: &ScenarioResult, key: &Key) -> Option<Metric> {
     let number = ramp_number(row, key).or_else(|| row.number(key));
     number.filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
 }
 
 /// Returns a number that tables derive from the intervals of a rising load, if `key` is one of those.
-fn ramp_number(row: &Row, key: &Key) -> Option<Number> {
+fn ramp_number(row: &ScenarioResult, key: &Key) -> Option<Number> {
     match key {
         key if key == metric::BREAKING_POINT_PER_S => row.breaking_point(),
         key if key == metric::MAXIMUM_PER_S && is_rising(row) => row.reached_rate(),
@@ -297,7 +297,7 @@ fn ramp_number(row: &Row, key: &Key) -> Option<Number> {
 }
 
 fn board_row(
-    row: &Row,
+    row: &ScenarioResult,
     name: String,
     metric: Metric,
     replicas: Option<usize>,
@@ -321,16 +321,17 @@ fn board_row(
 }
 
 /// Formats a value with its confidence interval or range, or as a bound if it is one.
-pub fn shown(metric: &Metric, row: &Row) -> String {
+pub fn shown(metric: &Metric, row: &ScenarioResult) -> String {
     number(metric, row).to_string()
 }
 
-fn number(metric: &Metric, row: &Row) -> Number {
+fn number(metric: &Metric, row: &ScenarioResult) -> Number {
     ramp_number(row, &metric.key).unwrap_or_else(|| row.number_of(row.metric(&metric.key).unwrap_or(metric)))
 }
 
 fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> ProtocolStory {
-    let rows: Vec<&Row> = material.results().filter(|result| result.protocol == protocol).collect();
+    let rows: Vec<&ScenarioResult> =
+        material.results().filter(|result| result.protocol == protocol).collect();
     let first = rows.first();
     let mut parts = Vec::new();
     let mut shown = BTreeSet::new();
@@ -341,7 +342,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         if !shown.insert(board.metric.name()) {
             continue;
         }
-        let of_board = rows.iter().find(|result| result.plan.name == board.scenario);
+        let of_board = rows.iter().find(|result| result.scenario.name == board.scenario);
         let value = of_board.map_or_else(|| Number::of(&row.metric), |result| number(&row.metric, result));
         let value = matrix::with_cluster_size(value.short_text(), row.replicas);
         // The protocols' lines stand together, but their numbers may come from different loads.
@@ -359,7 +360,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         Some(lost) => parts.push(format!("{lost} commands lost or applied twice")),
         None => {}
     }
-    let named = |of: &dyn Fn(&Row) -> Option<String>| -> Vec<String> {
+    let named = |of: &dyn Fn(&ScenarioResult) -> Option<String>| -> Vec<String> {
         rows.iter().filter_map(|result| of(result)).collect()
     };
     ProtocolStory {
@@ -371,14 +372,14 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         unsafe_in: named(&|result| {
             let verdict = verdict_of(result);
             let found = result.safety.violations.join("; ");
-            verdict.broke_promise().then(|| format!("{}: {verdict}: {found}", result.plan.name))
+            verdict.broke_promise().then(|| format!("{}: {verdict}: {found}", result.scenario.name))
         }),
         disturbed_in: named(&|result| {
             let disturbed = !result.disturbed.is_empty();
-            disturbed.then(|| format!("{}: {}", result.plan.name, result.disturbed.join("; ")))
+            disturbed.then(|| format!("{}: {}", result.scenario.name, result.disturbed.join("; ")))
         }),
         interrupted_in: named(&|result| {
-            (result.outcome == Outcome::Interrupted).then(|| result.plan.name.clone())
+            (result.outcome == Outcome::Interrupted).then(|| result.scenario.name.clone())
         }),
         failed_in: named(&|result| {
             Some(matrix::no_numbers_reason(result).filter(|found| found.failed)?.reason)
@@ -391,9 +392,9 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
 
 /// Returns a line for each scenario in which a protocol lost writes in a way that its authors document.
 pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<String> {
-    let line = |row: &Row| {
+    let line = |row: &ScenarioResult| {
         let verdict = verdict_of(row);
-        verdict.is_documented_loss().then(|| format!("{}: {verdict}", row.plan.name))
+        verdict.is_documented_loss().then(|| format!("{}: {verdict}", row.scenario.name))
     };
     material.results().filter(|row| row.protocol == protocol).filter_map(line).collect()
 }

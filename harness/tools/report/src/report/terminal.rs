@@ -4,8 +4,7 @@
 use consensus_bench_advise::advice::is_defect;
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_measured, is_own_setting};
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::results::{Change, CommitRates, Recommendation, Status, Symptom};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Change, CommitRates, Recommendation, ScenarioResult, Status, Symptom};
 use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_process::output::with_own_command;
 use consensus_bench_stats::median;
@@ -89,7 +88,7 @@ pub fn ending(material: &Material, colours: bool) -> String {
 /// Returns whether the summary is one table. It is when the material has several kinds of work, and answers most questions
 /// for several families or includes the throughput.
 pub fn is_by_family(material: &Material) -> bool {
-    let kind = |row: &Row| std::mem::discriminant(&row.plan.work);
+    let kind = |row: &ScenarioResult| std::mem::discriminant(&row.scenario.work);
     let first_kind = material.results().next().map(kind);
     let mut answered = families(material);
     answered.retain(Family::is_answered);
@@ -149,7 +148,7 @@ fn ranking_lines(material: &Material, story: &RunSummary) -> Vec<String> {
     let is_disturbed = |scenario: &str, protocol: &str| {
         material
             .results()
-            .any(|row| row.plan.name == scenario && row.protocol == protocol && !row.disturbed.is_empty())
+            .any(|row| row.scenario.name == scenario && row.protocol == protocol && !row.disturbed.is_empty())
     };
     // Use only the first cost of each scenario, and none of a scenario that was made to measure something else.
     let costs = story.costs.iter().filter_map(|boards| boards.first());
@@ -167,7 +166,8 @@ fn ranking_lines(material: &Material, story: &RunSummary) -> Vec<String> {
 /// Returns whether the rows vary the setting that a recommendation would change. Their table then has the answer.
 fn is_swept(material: &Material, one: &Recommendation) -> bool {
     let Change::Setting { name, .. } = &one.change else { return false };
-    let rows = material.results().filter(|row| row.protocol == one.protocol && row.plan.name == one.scenario);
+    let rows =
+        material.results().filter(|row| row.protocol == one.protocol && row.scenario.name == one.scenario);
     let values: Vec<_> = rows.map(|row| row.settings.get(name)).collect();
     values.iter().any(|value| *value != values[0])
 }
@@ -219,7 +219,7 @@ fn crash_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
     [String::new(), head, mark].into_iter().chain(series.iter().map(line)).collect()
 }
 
-fn leader_crash_rates(row: &Row) -> Option<CommitRates<'_>> {
+fn leader_crash_rates(row: &ScenarioResult) -> Option<CommitRates<'_>> {
     row.faults.iter().find(|fault| fault.fault == "crash_leader")?.commit_rates()
 }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use consensus_bench_compare::compare_rows;
 use consensus_bench_data::results::{
-    Advice, Analysis, Change, Confidence, Effect, Evidence, Outcome, Recommendation, Severity, Status,
+    Advice, Analysis, Change, Confidence, Effect, Evidence, Outcome, Recommendation, RunResults, Severity,
+    Status,
 };
-use consensus_bench_data::row::Run;
 use consensus_bench_store::{NamedRuns, Store};
 
 use super::identity::COLOURS;
@@ -75,7 +75,7 @@ fn the_page_recommends_no_setting_that_a_trial_has_not_confirmed() {
 #[test]
 fn page_is_complete_and_makes_no_network_requests() {
     let mut material = samples::material();
-    material.runs[0].rows.iter_mut().for_each(|result| result.disturbed.clear());
+    material.runs[0].results.iter_mut().for_each(|result| result.disturbed.clear());
     material.advice = Some(advice());
     material.advice.as_mut().unwrap().recommendations[0].evidence.push(Evidence {
         what: "allocation_share".into(),
@@ -110,13 +110,13 @@ fn page_is_complete_and_makes_no_network_requests() {
 
 const HOSTILE: &str = "a\"><script>alert('1')</script>&<b>\u{202e}";
 
-fn run_with_hostile_names() -> Run {
+fn run_with_hostile_names() -> RunResults {
     let mut run = samples::run();
     run.run_id = HOSTILE.into();
     run.manifest.command = vec![HOSTILE.into()];
-    for result in &mut run.rows {
-        result.plan.name = HOSTILE.into();
-        result.plan.about = HOSTILE.into();
+    for result in &mut run.results {
+        result.scenario.name = HOSTILE.into();
+        result.scenario.about = HOSTILE.into();
         result.implementation = HOSTILE.into();
         result.promise = HOSTILE.into();
         result.disturbed = vec![HOSTILE.into()];
@@ -128,8 +128,8 @@ fn run_with_hostile_names() -> Run {
             fault.fault = HOSTILE.into();
         }
     }
-    run.rows[0].outcome = Outcome::Failed { reason: HOSTILE.into() };
-    run.rows[1].safety.violations.push(HOSTILE.into());
+    run.results[0].outcome = Outcome::Failed { reason: HOSTILE.into() };
+    run.results[1].safety.violations.push(HOSTILE.into());
     run
 }
 
@@ -151,7 +151,7 @@ fn names_are_escaped_in_the_page() {
 #[test]
 fn many_protocols_with_long_runs_still_fit() {
     let mut run = samples::run();
-    let first: Vec<_> = run.rows.iter().filter(|result| result.protocol == "raft-rs").cloned().collect();
+    let first: Vec<_> = run.results.iter().filter(|result| result.protocol == "raft-rs").cloned().collect();
     for copy in 0..40 {
         for result in &first {
             let mut result = result.clone();
@@ -159,7 +159,7 @@ fn many_protocols_with_long_runs_still_fit() {
             for phase in &mut result.phases {
                 phase.intervals = phase.intervals.iter().cycle().take(500).cloned().collect();
             }
-            run.rows.push(result);
+            run.results.push(result);
         }
     }
     let mut material = samples::material_from_results("many", run);
@@ -177,20 +177,20 @@ fn many_protocols_with_long_runs_still_fit() {
 /// Returns material with as many protocols, scenarios, faults and cluster sizes as a whole `cargo bench` has.
 fn whole_bench() -> Material {
     let mut run = samples::run();
-    let first: Vec<_> = run.rows.iter().filter(|result| result.protocol == "raft-rs").cloned().collect();
-    run.rows.clear();
+    let first: Vec<_> = run.results.iter().filter(|result| result.protocol == "raft-rs").cloned().collect();
+    run.results.clear();
     for result in &first {
         for copy in 0..4 {
             for protocol in 0..11 {
                 let mut result = result.clone();
-                result.plan.name += &format!("_{copy}");
+                result.scenario.name += &format!("_{copy}");
                 result.protocol = format!("protocol-{protocol}");
                 let faults = result.faults.iter().cycle().take(if result.faults.is_empty() { 0 } else { 12 });
                 result.faults = faults.cloned().collect();
                 for (number, fault) in result.faults.iter_mut().enumerate().skip(1) {
                     fault.fault = format!("fault_{number}");
                 }
-                run.rows.push(result);
+                run.results.push(result);
             }
         }
     }
@@ -260,8 +260,8 @@ fn page_begins_with_the_table_that_says_most() {
         (&["latency"], "<summary>latency ["),
     ] {
         let mut run = samples::run();
-        run.rows.retain(|row| scenarios.contains(&row.plan.name.as_str()));
-        run.rows.iter_mut().for_each(|row| row.family = row.protocol.clone());
+        run.results.retain(|row| scenarios.contains(&row.scenario.name.as_str()));
+        run.results.iter_mut().for_each(|row| row.family = row.protocol.clone());
         run.analysis = None;
         let page = page(&samples::material_from_results("some", run));
         let start = between(&page, "<main", "<tbody>");
@@ -272,9 +272,9 @@ fn page_begins_with_the_table_that_says_most() {
 
 #[test]
 fn comparison_of_stored_runs_passes_only_if_everything_was_judged() {
-    let title = |only_counts: bool, edit: fn(&mut Run)| {
+    let title = |only_counts: bool, edit: fn(&mut RunResults)| {
         let mut base = samples::run();
-        base.rows.retain(|row| !only_counts || row.plan.work.is_virtual());
+        base.results.retain(|row| !only_counts || row.scenario.work.is_virtual());
         let mut head = base.clone();
         edit(&mut head);
         let [a, b] = [base, head].map(|run| samples::material_from_results("side", run));
@@ -284,14 +284,17 @@ fn comparison_of_stored_runs_passes_only_if_everything_was_judged() {
     assert_eq!(title(false, |_| {}), "Undecided");
     assert!(title(true, |_| {}).starts_with("No change was found in "));
     assert_eq!(title(true, |run| run.complete = false), "Incomplete");
-    assert_eq!(title(true, |run| run.rows[0].protocol = "new".into()), "Incomplete");
-    assert_eq!(title(true, |run| drop(run.rows[0].metrics.remove(0))), "Incomplete");
+    assert_eq!(title(true, |run| run.results[0].protocol = "new".into()), "Incomplete");
+    assert_eq!(title(true, |run| drop(run.results[0].metrics.remove(0))), "Incomplete");
     assert_eq!(
-        title(true, |run| run.rows[0].metrics.iter_mut().for_each(|one| one.value *= 2.0)),
+        title(true, |run| run.results[0].metrics.iter_mut().for_each(|one| one.value *= 2.0)),
         "Different"
     );
-    assert_eq!(title(true, |run| run.rows[0].outcome = Outcome::Failed { reason: "died".into() }), "Failed");
-    assert_eq!(title(true, |run| run.rows[0].safety.violations.push("diverged".into())), "Unsafe");
+    assert_eq!(
+        title(true, |run| run.results[0].outcome = Outcome::Failed { reason: "died".into() }),
+        "Failed"
+    );
+    assert_eq!(title(true, |run| run.results[0].safety.violations.push("diverged".into())), "Unsafe");
 }
 
 #[test]
@@ -328,7 +331,7 @@ fn page_renders_with_an_out_of_range_start_time() {
 #[test]
 fn empty_run_has_a_page() {
     let mut run = samples::run();
-    run.rows.clear();
+    run.results.clear();
     run.analysis = None;
     let page = page(&samples::material_from_results("nothing", run));
     assert!(page.contains("0 protocols, 0 scenarios"));
@@ -337,7 +340,7 @@ fn empty_run_has_a_page() {
 #[test]
 fn protocols_without_peers_are_not_ranked() {
     let mut run = samples::run();
-    run.rows.retain(|row| row.protocol != "openraft");
+    run.results.retain(|row| row.protocol != "openraft");
     run.analysis = None;
     let page = page(&samples::material_from_results("alone", run));
     assert!(!page.contains(">Rankings<") && !page.contains(">1st<"));
@@ -392,12 +395,12 @@ fn every_theme_can_be_read() {
 
 #[test]
 fn a_protocol_without_a_leader_has_no_outage_after_a_leader_crash() {
-    use consensus_bench_data::row::{CycleRecord, EpisodeRecord, Strike};
+    use consensus_bench_data::results::{CycleRecord, EpisodeRecord, Strike};
 
     let page_with = |hit_leader: bool| {
         let mut run = samples::run();
-        let row = run.rows.iter_mut().find(|row| !row.faults.is_empty()).unwrap();
-        let event = *row.plan.work.events().next().unwrap();
+        let row = run.results.iter_mut().find(|row| !row.faults.is_empty()).unwrap();
+        let event = *row.scenario.work.events().next().unwrap();
         let [began_ns, held_ns, lifted_ns, ended_ns] = [0, 0, 1, 1];
         let strike = Strike {
             event,

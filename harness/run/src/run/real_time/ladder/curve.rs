@@ -1,9 +1,8 @@
 //! The results of a ladder: the curve, the highest sustainable rate, and the CPU time at saturation.
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric, ScenarioResult};
+use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::summary::cpu_of_rung;
 use consensus_bench_load::quantity;
 
@@ -14,7 +13,7 @@ use crate::run::core_use::MAX_WAIT_SHARE;
 
 impl Ladder {
     /// Adds the ladder's metrics to the result of the scenario's phases.
-    pub(in super::super) fn report(&self, scenario: &Plan, result: &mut Row) {
+    pub(in super::super) fn report(&self, scenario: &Scenario, result: &mut ScenarioResult) {
         derived_metrics(scenario, Some((self.knee(), self.curve())), result);
         let held_ns = self.passed_endurance_run().map(|_| self.endurance_s() * 1e9);
         result.metrics.extend(held_ns.map(|ns| Metric::measured(metric::SUSTAINED_FOR_NS, ns, None, 1)));

@@ -1,8 +1,7 @@
 //! Tests the ladder against simulated queues, whose true capacity is known.
 
-use consensus_bench_data::plan::Plans;
 use consensus_bench_data::results::KneeLimit;
-use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_data::scenario::{Arrivals, Scenarios};
 use consensus_bench_load::load::ArrivalSchedule;
 use consensus_bench_stats::nearest_rank;
 
@@ -245,7 +244,7 @@ fn stopped_ladder_reports_no_rate() {
 #[test]
 fn rates_stay_below_the_clusters_rate_limit() {
     let text = "[[scenario]]\nname = 'a'\nphase = [{ kind = 'steady', duration_s = 1, rate_per_s = 1000 }]";
-    let usual = || (QUICK, Plans::parse("test", text).unwrap().all.remove(0).phases);
+    let usual = || (QUICK, Scenarios::parse("test", text).unwrap().all.remove(0).phases);
     let (mut search, mut phases) = usual();
     apply_rate_limit(&mut search, &mut phases, 550.0);
     assert_eq!(phases[0].rate_per_s.round(), 500.0);

@@ -6,8 +6,7 @@ mod text;
 mod verdict;
 
 use consensus_bench_data::machine::file_system::log_folder;
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{Phase, PhaseKind, StorageConfig};
+use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario, StorageConfig, Work};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::duration::Estimator;
 use consensus_bench_run::job::Job;
@@ -79,11 +78,11 @@ pub(crate) fn adaptation_s(job: &Job, options: &LiveOptions) -> f64 {
 
 /// Returns the rates that a scenario goes through: those of its open loops in virtual time, or the mean rate of each phase
 /// after the warm-up.
-pub(crate) fn rates_of_phases(plan: &Plan) -> Vec<f64> {
+pub(crate) fn rates_of_phases(scenario: &Scenario) -> Vec<f64> {
     let mean_rate = |phase: &Phase| phase.rate_per_s.midpoint(phase.last_rate_per_s());
-    let mut rates: Vec<f64> = match &plan.work {
+    let mut rates: Vec<f64> = match &scenario.work {
         Work::Exact(exact) => exact.rates_per_s.clone(),
-        _ => plan.phases.iter().filter(|phase| phase.kind != PhaseKind::WarmUp).map(mean_rate).collect(),
+        _ => scenario.phases.iter().filter(|phase| phase.kind != PhaseKind::WarmUp).map(mean_rate).collect(),
     };
     rates.retain(|rate| *rate > 0.0);
     rates.dedup();
@@ -280,7 +279,7 @@ impl<'a> Runner<'a> {
         let rates_per_s = (0..intervals).map(|index| rates[index * rates.len() / intervals]).collect();
         let plan = LivePlan { tunable: tunable.name, start, rates_per_s, interval_s: options.interval_s };
         let record = if trial.is_virtual() {
-            live_virtual(&trial.job, &simulation_of(trial, trial.job.plan.seed)?, &plan, adapt)
+            live_virtual(&trial.job, &simulation_of(trial, trial.job.scenario.seed)?, &plan, adapt)
         } else {
             live_real(&trial.job, &plan, log_folder().map_err(TrialError::Folder)?.path(), adapt)
         };
@@ -303,7 +302,7 @@ impl<'a> Runner<'a> {
     }
 
     fn cost(&self) -> Cost {
-        if self.trial.job.plan.storage == StorageConfig::Memory {
+        if self.trial.job.scenario.storage == StorageConfig::Memory {
             Cost::MessagesPerCommit
         } else {
             Cost::FlushesPerCommit

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_data::metric::{self, Key, Kind, Part};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{RunResults, ScenarioResult};
 use serde_json::{Map, Value, json};
 
 use crate::export::exported_metrics;
@@ -55,22 +55,22 @@ pub(super) fn parse_renames(given: &[String]) -> Result<BTreeMap<&'static str, S
 /// Returns the tool's arguments for each protocol that has results. The time to live is rounded up, because memory
 /// servers count it in whole seconds and treat 0 as "keep forever".
 pub(super) fn entries(
-    runs: &[Run],
+    runs: &[RunResults],
     namespace: &str,
     keep_for: Duration,
     names: &BTreeMap<&str, String>,
 ) -> Vec<Value> {
-    let mut protocols: Vec<(&Run, &str)> = Vec::new();
+    let mut protocols: Vec<(&RunResults, &str)> = Vec::new();
     for run in runs {
-        for result in run.rows.iter().filter(|result| !result.metrics.is_empty()) {
+        for result in run.results.iter().filter(|result| !result.metrics.is_empty()) {
             if !protocols.iter().any(|(_, known)| *known == result.protocol) {
                 protocols.push((run, &result.protocol));
             }
         }
     }
-    let entry = |(run, protocol): (&Run, &str)| {
-        let own = runs.iter().flat_map(|run| &run.rows);
-        let own: Vec<&Row> =
+    let entry = |(run, protocol): (&RunResults, &str)| {
+        let own = runs.iter().flat_map(|run| &run.results);
+        let own: Vec<&ScenarioResult> =
             own.filter(|result| result.protocol == protocol && !result.metrics.is_empty()).collect();
         let key = format!("benchmark_results_{protocol}_{}", run.started_unix_s * 1_000);
         let value = entry_value(run, protocol, &own);
@@ -87,22 +87,23 @@ pub(super) fn entries(
     protocols.into_iter().map(entry).collect()
 }
 
-fn entry_value(run: &Run, protocol: &str, rows: &[&Row]) -> Value {
+fn entry_value(run: &RunResults, protocol: &str, rows: &[&ScenarioResult]) -> Value {
     let mut value =
         json!({ "protocol": protocol, "run": run.run_id, "timestamp": run.started_unix_s * 1_000 });
     for (part, holds) in SECTIONS {
-        let of_scenario = |row: &&Row| {
+        let of_scenario = |row: &&ScenarioResult| {
             let wanted = |key: &Key| matches!(key.part(), Part::Whole | Part::Host(_)) && holds(key);
             let metrics = exported_metrics(row).filter(|metric| wanted(&metric.key));
             let metrics: Map<String, Value> =
                 metrics.map(|metric| (metric.key.to_string(), json!(metric.value))).collect();
-            (row.plan.name.clone() + &row.variant_after("/"), Value::Object(metrics))
+            (row.scenario.name.clone() + &row.variant_after("/"), Value::Object(metrics))
         };
         value[part] = Value::Object(rows.iter().map(of_scenario).collect());
     }
     // Settings that differ from the defaults.
     let changed = rows.iter().filter(|row| !row.settings.is_empty());
-    let changed = changed.map(|row| (row.plan.name.clone() + &row.variant_after("/"), json!(row.settings)));
+    let changed =
+        changed.map(|row| (row.scenario.name.clone() + &row.variant_after("/"), json!(row.settings)));
     value["optimizations"] = Value::Object(changed.collect());
     value
 }
@@ -128,8 +129,8 @@ mod tests {
     #[test]
     fn disturbed_times_are_not_stored() {
         let mut run = files::sample_run();
-        run.rows[0].disturbed = vec!["busy".into()];
-        let value = entry_value(&run, "a", &[&run.rows[0]]).to_string();
+        run.results[0].disturbed = vec!["busy".into()];
+        let value = entry_value(&run, "a", &[&run.results[0]]).to_string();
         assert!(value.contains("cpu_ns_per_commit") && !value.contains("response_ns"), "{value}");
     }
 

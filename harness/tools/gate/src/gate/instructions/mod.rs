@@ -38,7 +38,7 @@ use super::sides::io_error;
 use super::source::cargo::BUILD_TIMEOUT;
 use super::source::{ALIGN_FUNCTIONS_FLAG, workspace};
 use super::tiers::{Gate, empty_report, not_run as tier_not_run, status_after_skipping, violation_report};
-use crate::policy::{Policy, listed_workloads};
+use crate::policy::Policy;
 use crate::report::{Finding, Tier, TierReport, TierStatus};
 use consensus_bench_judge::committed::{ReferenceSource, UnitAndDirection, judge_values};
 
@@ -195,7 +195,7 @@ impl Gate<'_> {
         };
         // A rule may name a row that this change does not reach.
         if self.reached.is_none() {
-            let workloads = listed_workloads(policy)?;
+            let workloads = policy.listed_workloads()?;
             let protocols = countable_protocols(self.suite);
             let rows: Vec<_> =
                 protocols.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();

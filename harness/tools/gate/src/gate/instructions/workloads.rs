@@ -8,7 +8,6 @@ use crate::gate::error::GateError;
 use crate::gate::listings::Listings;
 use crate::gate::sides::BuiltPrograms;
 use crate::gate::tiers::Gate;
-use crate::policy::listed_workloads;
 use crate::report::{FindingVerdict, Tier, TierReport, TierStatus, add_part, without_passed};
 
 impl Gate<'_> {
@@ -18,7 +17,7 @@ impl Gate<'_> {
         mut report: TierReport,
         progress: &impl Fn(&str),
     ) -> Result<TierReport, GateError> {
-        if listed_workloads(&self.options.policy)?.is_empty() || report.status != TierStatus::Ran {
+        if self.options.policy.listed_workloads()?.is_empty() || report.status != TierStatus::Ran {
             return Ok(report);
         }
         let Some(built) = self.build_programs(progress)? else { return Ok(report) };
@@ -53,7 +52,7 @@ impl Gate<'_> {
     fn pairings_to_count(&self, built: &BuiltPrograms) -> Result<Vec<Pairing>, GateError> {
         let listings = Listings::of(built)?;
         let benchmarks: Vec<Benchmark> =
-            listed_workloads(&self.options.policy)?.into_iter().map(Benchmark::Workload).collect();
+            self.options.policy.listed_workloads()?.into_iter().map(Benchmark::Workload).collect();
         let reached = countable_protocols(self.suite).into_iter().filter(|name| self.is_reached(name));
         let pairings = reached.filter_map(|name| listings.pairing(&name, self.suite.get(&name).ok()));
         Ok(pairings.map(|pairing| pairing.with_listed(&benchmarks)).collect())

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::released::GateReport;
+use consensus_bench_judge::json::GateReport;
 
 /// The reason why a report can't be written as JSON.
 #[derive(Debug, Error)]
@@ -37,7 +37,7 @@ mod tests {
     fn a_report_is_whole_in_its_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("gate.json");
-        let report = samples::stored();
+        let report = GateReport::from(&samples::everything());
         std::fs::write(&path, json(&report).unwrap()).unwrap();
         assert_eq!(GateReport::read(&path).unwrap(), report);
         insta::assert_snapshot!(json(&report).unwrap());
@@ -45,7 +45,7 @@ mod tests {
 
     #[test]
     fn invalid_reports_give_one_line_file_errors() {
-        let text = json(&samples::stored()).unwrap();
+        let text = json(&GateReport::from(&samples::everything())).unwrap();
         let error =
             |text: &str| GateReport::parse(Path::new("g.json"), text.as_bytes()).unwrap_err().to_string();
         for (broken, expected) in [
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn infinity_and_nan_are_refused() {
-        let mut report = samples::stored();
+        let mut report = GateReport::from(&samples::everything());
         report.tiers[0].seconds = f64::INFINITY;
         let error = json(&report).unwrap_err().to_string();
         assert!(
@@ -80,7 +80,7 @@ mod tests {
             "{error}"
         );
         // `None` and NaN look the same in JSON, but are different values.
-        let mut report = samples::stored();
+        let mut report = GateReport::from(&samples::everything());
         report.tiers[1].findings[0].head = Some(f64::NAN);
         assert!(json(&report).is_err());
     }
@@ -88,6 +88,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_report_round_trips_through_json(report in samples::any_report()) {
+            let report = GateReport::from(&report);
             let text = json(&report).unwrap();
             prop_assert_eq!(GateReport::parse(Path::new("g.json"), text.as_bytes()).unwrap(), report);
         }

@@ -93,7 +93,7 @@ fn case_of_finding(value: Value<'_>) -> TestCase {
     } else {
         TestCaseStatus::success()
     };
-    let metric = sanitize(&crate::released::Finding::from(finding).metric);
+    let metric = sanitize(&consensus_bench_judge::json::Finding::from(finding).metric);
     let name = if metric.is_empty() { WHOLE_ROW_CASE } else { &metric };
     case(&sanitize(&finding.row), name, status, &sentence)
 }
@@ -189,7 +189,6 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_breaks_the_xml(report in samples::any_report()) {
-            let report = Report::from(&report);
             let xml = junit(&report).unwrap();
             let read = quick_junit::Report::deserialize_from_str(&xml).unwrap();
             prop_assert_eq!(read.test_suites.len(), report.tiers.len());

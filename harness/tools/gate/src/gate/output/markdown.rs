@@ -375,7 +375,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_breaks_a_table(report in samples::any_report()) {
-            check(&(&report).into())?;
+            check(&report)?;
         }
 
         #[test]

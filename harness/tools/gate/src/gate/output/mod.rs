@@ -96,7 +96,6 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_moves_the_cursor(report in samples::any_report()) {
-            let report = Report::from(&report);
             let shown = view::full_text(&report) + &view::screen(&report);
             prop_assert!(!shown.chars().any(|c| c.is_control() && c != '\n'), "{shown:?}");
         }

@@ -13,7 +13,7 @@ use super::markdown::text;
 use super::proof_words::{
     format_signed_percent, format_thousands, headline, may_weaken_guarantee, measured_name, sentences,
 };
-use crate::gate::prove::{Proof, ProofVerdict, ReleasedProof};
+use crate::gate::prove::{Proof, ProofJson, ProofVerdict};
 use crate::report::{SideDescription, Tier};
 
 /// The output format of a proof.
@@ -32,7 +32,7 @@ pub fn render_proof(proof: &Proof, format: ProofFormat) -> Result<String, serde_
     Ok(match format {
         ProofFormat::Text => paragraph(proof),
         ProofFormat::Markdown => shared_text(&markdown(proof)),
-        ProofFormat::Json => serde_json::to_string_pretty(&ReleasedProof::from(proof))? + "\n",
+        ProofFormat::Json => serde_json::to_string_pretty(&ProofJson::from(proof))? + "\n",
     })
 }
 

@@ -1,19 +1,20 @@
 //! Sample reports for the tests of all formats.
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
 use crate::gate::prove::samples::machine;
-use crate::released::*;
 use crate::report::{
-    FindingVerdict, GateVerdict, Report, Shift, SideDescription, Tier, TierStatus, VerdictEffect,
+    Finding, FindingVerdict, Report, Shift, SideDescription, Tier, TierReport, TierStatus, Topic,
+    VerdictEffect,
 };
 
 fn finding(row: &str, metric: &str, unit: &str, verdict: FindingVerdict) -> Finding {
     Finding {
-        metric: metric.into(),
+        metric: (!metric.is_empty()).then(|| Key::parse(metric)),
         unit: unit.into(),
         better: Better::Lower,
         verdict,
@@ -44,30 +45,26 @@ fn measured(row: &str, metric: &str, base: f64, head: f64, verdict: FindingVerdi
 }
 
 fn tier(tier: Tier, seconds: f64, judged: usize, findings: Vec<Finding>) -> TierReport {
-    TierReport { tier, status: TierStatus::Ran, seconds, judged, findings, control: None, notes: Vec::new() }
+    TierReport {
+        tier,
+        status: TierStatus::Ran,
+        seconds,
+        judged,
+        findings,
+        notes: Vec::new(),
+        fine_print: Vec::new(),
+    }
 }
 
-fn report(tiers: Vec<TierReport>) -> GateReport {
-    GateReport {
-        schema_version: GATE_SCHEMA_VERSION,
-        verdict: GateVerdict::of(&tiers),
-        base: Some(SideDescription { name: "origin/main".into(), commit: Some("9f8e7d6".into()) }),
-        head: SideDescription { name: "HEAD".into(), commit: Some("1a2b3c4+".into()) },
-        machine: machine(),
-        tiers,
-        notes: Vec::new(),
-        reproduce: "cargo consensus-bench gate --tier safety,exact,instructions,paired --base origin/main"
-            .into(),
-    }
+fn report(tiers: Vec<TierReport>) -> Report {
+    let base = SideDescription { name: "origin/main".into(), commit: Some("9f8e7d6".into()) };
+    let head = SideDescription { name: "HEAD".into(), commit: Some("1a2b3c4+".into()) };
+    let reproduce = "cargo consensus-bench gate --tier safety,exact,instructions,paired --base origin/main";
+    Report { machine: machine(), reproduce: reproduce.into(), ..Report::new(Some(base), head, tiers) }
 }
 
 /// Returns a report with nearly every kind of finding.
 pub(super) fn everything() -> Report {
-    (&stored()).into()
-}
-
-/// Returns that report as an earlier release has stored it.
-pub(super) fn stored() -> GateReport {
     use FindingVerdict as Found;
     let unsafe_row = Finding {
         reason: Some("seed 17: replicas 0 and 2 differ at slot 7".into()),
@@ -88,7 +85,11 @@ pub(super) fn stored() -> GateReport {
             )
         },
         Finding { head: Some(12.0), ..finding("wan/swim", "wan_rounds_per_commit", "1", Found::New) },
-        Finding { better: Better::Neither, ..counted("lan_replicas_3_batches", 0.0, 3.0, Found::Changed) },
+        Finding {
+            better: Better::Neither,
+            topic: Topic::Record,
+            ..counted("lan_replicas_3_batches", 0.0, 3.0, Found::Changed)
+        },
     ];
     let instructions = TierReport {
         status: TierStatus::NotRun {
@@ -98,7 +99,7 @@ pub(super) fn stored() -> GateReport {
         ..tier(Tier::Instructions, 0.0, 0, Vec::new())
     };
     let paired = TierReport {
-        control: Some(Control { judged: 32, alarms: Vec::new(), largest_shift: -0.012 }),
+        fine_print: vec!["a remark for the details".into()],
         notes: vec![
             "threads waited for a core for 3.1 % of the time: wall-clock metrics are not judged".into(),
         ],
@@ -137,13 +138,13 @@ pub(super) fn stored() -> GateReport {
         paired,
         tier(Tier::Targets, 12.0, 6, vec![missed]),
     ];
-    GateReport { notes: vec!["The base was built with the head's harness.".into()], ..report(tiers) }
+    Report { notes: vec!["The base was built with the head's harness.".into()], ..report(tiers) }
 }
 
 /// Returns a passing report without findings.
 pub(super) fn pass() -> Report {
     let tiers = vec![tier(Tier::Safety, 40.9, 13, Vec::new()), tier(Tier::Exact, 9.3, 1173, Vec::new())];
-    (&GateReport { base: None, ..report(tiers) }).into()
+    Report { base: None, ..report(tiers) }
 }
 
 /// Generates arbitrary text, and text with the special characters of the formats.
@@ -204,24 +205,18 @@ fn any_tier() -> impl Strategy<Value = TierReport> {
         (name(), any::<bool>()).prop_map(|(reason, forbidden)| TierStatus::NotRun { reason, forbidden }),
         (name(), any::<bool>()).prop_map(|(reason, of_baseline)| TierStatus::Failed { reason, of_baseline }),
     ];
-    let control = (vec(any_finding(), 0..2), finite()).prop_map(|(alarms, largest_shift)| Control {
-        judged: 3,
-        alarms,
-        largest_shift,
-    });
     let name = prop::sample::select(Tier::ALL.to_vec());
-    (name, status, finite(), vec(any_finding(), 0..6), option::of(control), vec(self::name(), 0..2)).prop_map(
-        |(tier, status, seconds, findings, control, notes)| {
+    (name, status, finite(), vec(any_finding(), 0..6), vec(self::name(), 0..2), vec(self::name(), 0..2))
+        .prop_map(|(tier, status, seconds, findings, fine_print, notes)| {
             let judged = findings.len();
-            TierReport { tier, status, seconds, judged, findings, control, notes }
-        },
-    )
+            TierReport { tier, status, seconds, judged, findings, fine_print, notes }
+        })
 }
 
 /// Generates arbitrary reports, with text that no format expects.
-pub(super) fn any_report() -> impl Strategy<Value = GateReport> {
+pub(super) fn any_report() -> impl Strategy<Value = Report> {
     (vec(any_tier(), 0..5), name(), name(), vec(name(), 0..3), name()).prop_map(
-        |(tiers, side, commit, notes, reproduce)| GateReport {
+        |(tiers, side, commit, notes, reproduce)| Report {
             head: SideDescription { name: side, commit: Some(commit) },
             notes,
             reproduce,

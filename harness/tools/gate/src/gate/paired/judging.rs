@@ -1,4 +1,4 @@
-//! Converts the findings on timings to the released outcome and the errors of the tier. These are pure functions.
+//! Applies measured noise to the findings on timings, and converts failures to the errors of the tier. These are pure functions.
 
 use consensus_bench_judge::Findings;
 use consensus_bench_judge::benchmark::split_row;
@@ -7,26 +7,7 @@ use consensus_bench_paired::{ComparisonError, PairError, SideFailure};
 use crate::gate::options::{BASE, HEAD};
 use crate::noise::Noise;
 use crate::policy::Policy;
-use crate::released::{self, Control, empty_control};
 use crate::report::{FindingVerdict, TierReport, VerdictEffect};
-
-/// The result of a comparison.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ComparisonOutcome {
-    /// A finding per protocol and metric.
-    pub findings: Vec<released::Finding>,
-    /// Empty, because the base is not compared with a copy of itself.
-    pub control: Control,
-    /// Additional notes for the report.
-    pub notes: Vec<String>,
-}
-
-impl ComparisonOutcome {
-    pub(super) fn of(found: &Findings, policy: &Policy) -> ComparisonOutcome {
-        let released::TierReport { findings, notes, .. } = (&found.tier_of_timings(policy)).into();
-        ComparisonOutcome { findings, control: empty_control(), notes }
-    }
-}
 
 /// Applies what `calibrate noise` has measured, which never changes whether a regression blocks. An inconclusive
 /// value is only a warning, unless the machine is known to raise no false alarms.

@@ -5,16 +5,15 @@ use std::path::Path;
 use consensus_bench_compare::row_of;
 use consensus_bench_compare::view::Value;
 use consensus_bench_data::metric::{self, Key, Variant};
-use consensus_bench_data::results::{Better, Metric, Outcome};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Better, Metric, Outcome, ScenarioResult};
 use consensus_bench_process::child::ChildError;
 
 use super::{ProveError, unsafe_base_error};
-use crate::gate::counting::{counted_plans, runnable_plans};
+use crate::gate::counting::{counted_scenarios, runnable_scenarios};
 use crate::gate::error::GateError;
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::{Gate, empty_report};
-use crate::policy::{COST_SCENARIO, listed_workloads, plans_named};
+use crate::policy::COST_SCENARIO;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, size_of_change};
 
 /// The allowance for rounding errors in a ratio.
@@ -131,15 +130,15 @@ impl Gate<'_> {
     /// the kind of protocol is always a violation.
     pub(super) fn compare_counts(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, ProveError> {
         let policy = &self.options.policy;
-        let mut plans = counted_plans(policy).map_err(GateError::from)?;
+        let mut scenarios = counted_scenarios(policy).map_err(GateError::from)?;
         // Only a scenario compares its counts with the protocol's minimum.
-        let is_cost_listed = plans.iter().any(|plan| plan.name == COST_SCENARIO);
+        let is_cost_listed = scenarios.iter().any(|scenario| scenario.name == COST_SCENARIO);
         if !is_cost_listed {
-            plans.extend(plans_named(policy, &[COST_SCENARIO.into()]).map_err(GateError::from)?);
+            scenarios.extend(policy.scenarios_named(&[COST_SCENARIO.into()]).map_err(GateError::from)?);
         }
-        let (plans, _) = runnable_plans(self.suite, plans);
+        let (scenarios, _) = runnable_scenarios(self.suite, scenarios);
         let Some(built) = self.build_programs(progress)? else { return Ok(empty_report(Tier::Exact)) };
-        let base = self.run_plans(&built.base, BASE, &plans, progress)?;
+        let base = self.run_scenarios(&built.base, BASE, &scenarios, progress)?;
         if let Some(broken) = base.iter().find(|result| result.outcome == Outcome::Unsafe) {
             return Err(unsafe_base_error(&format!(
                 "{}: {}",
@@ -147,7 +146,8 @@ impl Gate<'_> {
                 broken.safety.violations.join("; ")
             )));
         }
-        let head = results_of_head(&built.head, self.run_plans(&built.head, HEAD, &plans, progress), &base)?;
+        let head =
+            results_of_head(&built.head, self.run_scenarios(&built.head, HEAD, &scenarios, progress), &base)?;
         let metrics_of_base = |row: &str| {
             let result = base.iter().find(|result| row_of(result) == row);
             result.map(|result| result.metrics.as_slice()).unwrap_or_default()
@@ -160,13 +160,13 @@ impl Gate<'_> {
             })
             .collect();
         let programs = built.into();
-        let workloads = listed_workloads(policy).map_err(GateError::from)?;
+        let workloads = policy.listed_workloads().map_err(GateError::from)?;
         let (of_workloads, has_workloads) =
             self.workloads_against_base(self.suite, &programs, &workloads, progress)?;
         let has_completed = head.iter().all(|row| row.outcome == Outcome::Completed);
         let mut rows = [base, head];
         if !is_cost_listed && has_workloads && has_completed {
-            rows.iter_mut().for_each(|side| side.retain(|row| row.plan.name != COST_SCENARIO));
+            rows.iter_mut().for_each(|side| side.retain(|row| row.scenario.name != COST_SCENARIO));
         }
         let mut report = match rows.iter().all(Vec::is_empty) {
             true => empty_report(Tier::Exact),
@@ -184,9 +184,9 @@ impl Gate<'_> {
 /// Returns the results of the head's program. If it can't count what the base counted, the error names the head.
 fn results_of_head(
     program: &Path,
-    ran: Result<Vec<Row>, GateError>,
-    base: &[Row],
-) -> Result<Vec<Row>, ProveError> {
+    ran: Result<Vec<ScenarioResult>, GateError>,
+    base: &[ScenarioResult],
+) -> Result<Vec<ScenarioResult>, ProveError> {
     let reason = match ran {
         Ok(results) if results.is_empty() && !base.is_empty() => "it lists none of the scenarios".into(),
         Err(GateError::BaseCounts(reason)) => reason,
@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     fn a_head_that_cannot_count_is_no_failure_of_the_base() {
-        let base = consensus_bench_data::files::sample_run().rows;
+        let base = consensus_bench_data::files::sample_run().results;
         for ran in [Err(GateError::BaseCounts("it aborted".into())), Ok(Vec::new())] {
             let error = results_of_head(Path::new("program"), ran, &base).unwrap_err();
             let said = error.to_string();

@@ -14,7 +14,7 @@ fn history(folder: &tempfile::TempDir) -> History {
     let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
     let pinned = Retention { pinned: true, ..Retention::default() };
     for hour in 0..32u32 {
-        let mut result = run.rows[0].clone();
+        let mut result = run.results[0].clone();
         result.metrics.retain(|metric| ["response_ns_p99", "throughput_per_s"].contains(&metric.key.name()));
         for metric in &mut result.metrics {
             let noise = 1.0 + f64::from(hour * 37 % 11) / 500.0;
@@ -25,7 +25,7 @@ fn history(folder: &tempfile::TempDir) -> History {
             5 => result.disturbed = vec!["run delay 3.1 % of wall time".into()],
             6 => result.outcome = Outcome::Interrupted,
             27.. => {
-                result.plan.payload_bytes = 1_024;
+                result.scenario.payload_bytes = 1_024;
                 result.settings = [("max_batch".to_string(), 16.0)].into();
             }
             _ => {}

@@ -3,14 +3,14 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{KneeLimit, Metric};
 use consensus_bench_run::measure::fault_metrics_of_scenario;
 
-use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CurvePoint, FaultResult};
+use consensus_bench_data::scenario::Work;
 
 use super::*;
 use crate::report::samples;
 
-fn sample_row(id: &str) -> Row {
-    samples::rows().into_iter().find(|row| row.plan.work.id() == id).unwrap()
+fn sample_row(id: &str) -> ScenarioResult {
+    samples::rows().into_iter().find(|row| row.scenario.work.id() == id).unwrap()
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn cells_of(shown: &str, protocol: &str) -> Vec<String> {
     line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).skip(1).map(String::from).collect()
 }
 
-fn set_metric(row: &mut Row, name: &str, value: f64) {
+fn set_metric(row: &mut ScenarioResult, name: &str, value: f64) {
     let metric = row.metrics.iter_mut().find(|metric| metric.key.name() == name).unwrap();
     metric.value = value;
     metric.lower = None;
@@ -84,7 +84,7 @@ fn scalability_shows_measured_throughput_under_its_cluster_size() {
 #[test]
 fn constant_load_shows_rate_cpu_use_and_the_cause_of_an_overload() {
     let mut result = sample_row("latency");
-    result.plan.work = Work::Load;
+    result.scenario.work = Work::Load;
     result.disturbed.clear();
     assert!(!brief_tables([&result]).contains("can't sustain"));
     set_metric(&mut result, "cpu_ns_per_commit", 34_000.0);
@@ -113,7 +113,7 @@ fn missing_percentiles_name_the_flag_that_gives_them() {
     assert!(shown.contains("p99.99 needs 150000 samples: add `--samples 200000`"), "{shown}");
     assert!(shown.contains("submission consensus application"), "{shown}");
 
-    result.plan.work = Work::Load;
+    result.scenario.work = Work::Load;
     result.metrics.iter_mut().for_each(|metric| metric.n = 600);
     let shown = in_one_line(&brief_tables([&result]));
     assert!(shown.contains("p50 p95 success") && shown.contains("p99 needs 1500 samples"), "{shown}");
@@ -159,7 +159,7 @@ fn note_names_the_limit_that_ended_the_search() {
 #[test]
 fn every_kind_of_measurement_has_its_tables() {
     let mut rows = samples::rows();
-    let failed = rows.iter_mut().find(|result| result.plan.name == "resources").unwrap();
+    let failed = rows.iter_mut().find(|result| result.scenario.name == "resources").unwrap();
     failed.outcome = Outcome::Failed { reason: "no cluster".into() };
     failed.withhold();
     let shown = brief_tables(&rows);

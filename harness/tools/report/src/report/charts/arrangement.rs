@@ -1,7 +1,7 @@
 //! Chooses and orders the charts of a page. It begins with those that answer the questions of its scenarios.
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Work;
 use consensus_bench_table::is_rising;
 
 use super::chart::{Card, ChartData, Style, View};
@@ -96,11 +96,11 @@ fn compares(chart: &ChartData) -> bool {
 /// Returns the ids of the cards that answer a scenario's question, the best one first.
 fn answering_cards(rows: &Rows) -> Vec<&'static str> {
     let Some(row) = rows.shown().next() else { return Vec::new() };
-    match &row.plan.work {
+    match &row.scenario.work {
         Work::Load => answering_a_load(row),
         Work::Latency => vec![ids::PERCENTILES, ids::PARTS],
         Work::Resources => vec![ids::RESOURCES],
-        Work::Throughput(_) if row.plan.phases.iter().any(|phase| phase.ramp.is_some()) => {
+        Work::Throughput(_) if row.scenario.phases.iter().any(|phase| phase.ramp.is_some()) => {
             vec![ids::LOAD, ids::OVER_TIME]
         }
         Work::Throughput(_) => vec![ids::LOAD, ids::PERCENTILES],
@@ -116,7 +116,7 @@ fn answering_cards(rows: &Rows) -> Vec<&'static str> {
     }
 }
 
-fn answering_a_load(row: &Row) -> Vec<&'static str> {
+fn answering_a_load(row: &ScenarioResult) -> Vec<&'static str> {
     if phases::is_stressed(row) {
         vec![ids::PHASES]
     } else if is_rising(row) {

@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{self, Key, Variant};
-use consensus_bench_data::results::ExactCell;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ExactCell, ScenarioResult};
 use consensus_bench_table::read_notes;
 
 use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
@@ -57,7 +56,9 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 }
 
 /// Returns the cells of a row in which clients wait for their answers.
-pub(super) fn closed_loop_cells<'a>(row: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
+pub(super) fn closed_loop_cells<'a>(
+    row: &'a ScenarioResult,
+) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
     let cells = row.exact.iter().flat_map(|exact| &exact.cells);
     cells.filter(|cell| cell.offered_per_s.is_none())
 }

@@ -1,8 +1,7 @@
 //! Charts of faults: the commit rate around each fault, and the time to recover.
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::results::{CommitRates, FaultResult, NumberKind};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{CommitRates, FaultResult, NumberKind, ScenarioResult};
 use consensus_bench_table::leaderless_note;
 
 use super::chart::{Axis, Band, Card, ChartData, ChartForm, ChartPoint, ChartSeries, Scale, Style};
@@ -154,7 +153,7 @@ fn outage_distribution(rows: &Rows, name: &str) -> ChartData {
     )
 }
 
-fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<ChartPoint> {
+fn recovery_point(result: &ScenarioResult, name: &str, row: usize, key: &Key) -> Option<ChartPoint> {
     let fault = measured_fault(result, name)?;
     let number = result.number(&key.at(Part::Episode(name.into()))).or_else(|| fault.number(key));
     let number = number.filter(|number| number.kind != NumberKind::Absent)?;
@@ -177,7 +176,7 @@ fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<Cha
     })
 }
 
-fn measured_fault<'a>(row: &'a Row, name: &str) -> Option<&'a FaultResult> {
+fn measured_fault<'a>(row: &'a ScenarioResult, name: &str) -> Option<&'a FaultResult> {
     row.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())
 }
 

@@ -1,8 +1,8 @@
 //! Charts of the throughput in fixed work, with both numbers of requests in flight.
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Work;
 use consensus_bench_data::summary::fewer_clients;
 use consensus_bench_table::read_notes;
 
@@ -20,8 +20,8 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 }
 
 fn view_of(rows: &Rows) -> Option<View> {
-    let clients = rows.shown().find(|row| matches!(row.plan.work, Work::FixedWork(_)))?.plan.clients;
-    let series = |row: &Row| {
+    let clients = rows.shown().find(|row| matches!(row.scenario.work, Work::FixedWork(_)))?.scenario.clients;
+    let series = |row: &ScenarioResult| {
         let rates = [metric::THROUGHPUT_PER_S, metric::FEWER_CLIENTS_PER_S].into_iter().enumerate();
         let points = rates.filter_map(|(line, key)| {
             let rate = row.metric(key)?;

@@ -1,9 +1,8 @@
 //! Charts of many groups in one process: the response time of the busy group, and the costs of an idle one.
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::plan::groups_in;
-use consensus_bench_data::results::NumberKind;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::groups_in;
+use consensus_bench_data::results::{NumberKind, ScenarioResult};
 
 use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
 use super::{card_from_views, ids, view};
@@ -29,7 +28,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 }
 
 fn chart(rows: &Rows, key: &Key, label: &str) -> ChartData {
-    let point = |row: &Row, count: u64| {
+    let point = |row: &ScenarioResult, count: u64| {
         // The costs of a number of groups that did not run are estimates.
         row.metric(&metric::BUSY_RESPONSE_NS_P50.at(Part::Groups(count)))?;
         let number =

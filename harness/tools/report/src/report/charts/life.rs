@@ -1,9 +1,8 @@
 //! Charts of a long life: each protocol's longest pause and its settled memory.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::NumberKind;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{NumberKind, ScenarioResult};
+use consensus_bench_data::scenario::Work;
 
 use super::chart::{Axis, Card, ChartData, ChartForm, ChartPoint, ChartSeries, Scale, Style};
 use super::{card_from_views, ids, view};
@@ -21,7 +20,7 @@ const PANELS: [(&Key, &str); 2] = [
 /// Returns the card for all scenarios with a long life.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut scenarios = material.scenarios();
-    scenarios.retain(|rows| rows.shown().any(|row| matches!(row.plan.work, Work::LongLife(_))));
+    scenarios.retain(|rows| rows.shown().any(|row| matches!(row.scenario.work, Work::LongLife(_))));
     let panels = |rows: &Rows| {
         PANELS.map(|(key, label)| view(&rows.title, "pause and memory", chart(rows, key, label)))
     };
@@ -30,7 +29,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 }
 
 fn chart(rows: &Rows, key: &Key, label: &str) -> ChartData {
-    let series = |(line, row): (usize, &Row)| {
+    let series = |(line, row): (usize, &ScenarioResult)| {
         let number = row.number(key).filter(|number| number.kind != NumberKind::Absent);
         ChartSeries {
             name: rows.name_of(row),

@@ -1,7 +1,6 @@
 //! Charts of latency against throughput, which show how much load a protocol sustains before its latency rises.
 
-use consensus_bench_data::results::{CurvePoint, Interval, ThroughputSummary};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{CurvePoint, Interval, ScenarioResult, ThroughputSummary};
 use consensus_bench_data::summary::cpu_at;
 use consensus_bench_stats::median;
 use consensus_bench_table::{is_rising, latency_targets};
@@ -17,7 +16,7 @@ const ABOUT: &str = "Each mark is the median of the measurements at one rate; fu
 const MERGE_FACTOR: f64 = 1.1;
 
 /// A function that returns a value at one point of a result's curve.
-type CurveGetter = fn(&Row, &CurvePoint) -> Option<f64>;
+type CurveGetter = fn(&ScenarioResult, &CurvePoint) -> Option<f64>;
 
 /// The views, each with its name, its axis label and its values.
 const VIEWS: [(&str, &str, CurveGetter); 3] = [
@@ -83,13 +82,13 @@ fn ramp_views(rows: &Rows) -> Vec<View> {
 }
 
 /// Returns a mark for each rate of a row's ramp, with the median of its intervals.
-fn ramp_points(row: &Row, of: IntervalGetter) -> Vec<ChartPoint> {
+fn ramp_points(row: &ScenarioResult, of: IntervalGetter) -> Vec<ChartPoint> {
     let intervals: Vec<Interval> = row.measured_intervals().copied().collect();
     let point = |step: &[Interval]| {
         let answered = step.iter().filter(|one| one.answered.unwrap_or(one.succeeded) + one.failed > 0);
         let value = median(&mut answered.map(|one| of(one) as f64).collect::<Vec<_>>())?;
         let sum = |of: IntervalGetter| step.iter().map(of).sum::<u64>() as f64;
-        let note = if sum(|one| one.succeeded) < row.plan.target.success * sum(|one| one.sent) {
+        let note = if sum(|one| one.succeeded) < row.scenario.target.success * sum(|one| one.sent) {
             "not sustained"
         } else if !step.iter().all(Interval::was_sent) {
             "more than the generator could send"

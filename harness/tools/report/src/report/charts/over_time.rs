@@ -3,10 +3,8 @@
 use std::cmp::Reverse;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Interval, PhaseResult, ResourceSample};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{PhaseKind, StorageConfig};
+use consensus_bench_data::results::{Interval, PhaseResult, ResourceSample, ScenarioResult};
+use consensus_bench_data::scenario::{PhaseKind, StorageConfig, Work};
 
 use super::chart::{Axis, Band, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
 use super::{View, card_from_views, ids, view};
@@ -79,7 +77,7 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
     // The scenario with the most phases is the most informative, so it comes first.
     scenarios.sort_by_key(|rows| Reverse(phases(rows)));
     for rows in scenarios.iter().filter(|rows| phases(rows) > 0) {
-        let shown: Vec<&Row> = rows.shown().collect();
+        let shown: Vec<&ScenarioResult> = rows.shown().collect();
         for measure in IntervalMeasure::of(rows) {
             views.push(view(&rows.title, measure.label(), load_chart(rows, &shown, measure)));
         }
@@ -94,7 +92,7 @@ fn is_idle(interval: &Interval) -> bool {
 }
 
 /// Returns the chart of some rows of a scenario. Their phases are shaded only if they all have the same.
-pub(super) fn load_chart(rows: &Rows, drawn: &[&Row], measure: IntervalMeasure) -> ChartData {
+pub(super) fn load_chart(rows: &Rows, drawn: &[&ScenarioResult], measure: IntervalMeasure) -> ChartData {
     let mut series: Vec<ChartSeries> = drawn
         .iter()
         .map(|result| ChartSeries {
@@ -125,9 +123,10 @@ pub(super) fn load_chart(rows: &Rows, drawn: &[&Row], measure: IntervalMeasure) 
 }
 
 /// Returns the offered rate of each row, or a single series if it is the same for all rows.
-fn offered_series(rows: &Rows, drawn: &[&Row]) -> Vec<ChartSeries> {
-    let rates = |row: &Row| -> Vec<f64> { intervals(row).map(|(_, one)| one.offered_per_s).collect() };
-    let of = |row: &Row, name: String, protocol: Option<String>| ChartSeries {
+fn offered_series(rows: &Rows, drawn: &[&ScenarioResult]) -> Vec<ChartSeries> {
+    let rates =
+        |row: &ScenarioResult| -> Vec<f64> { intervals(row).map(|(_, one)| one.offered_per_s).collect() };
+    let of = |row: &ScenarioResult, name: String, protocol: Option<String>| ChartSeries {
         name,
         protocol,
         style: Style::Model,
@@ -135,7 +134,8 @@ fn offered_series(rows: &Rows, drawn: &[&Row]) -> Vec<ChartSeries> {
             .map(|(at, one)| ChartPoint::at(at + one.duration_s / 2.0, one.offered_per_s))
             .collect(),
     };
-    let loaded: Vec<&Row> = drawn.iter().copied().filter(|row| intervals(row).next().is_some()).collect();
+    let loaded: Vec<&ScenarioResult> =
+        drawn.iter().copied().filter(|row| intervals(row).next().is_some()).collect();
     match loaded.as_slice() {
         [first, others @ ..] if others.iter().all(|other| rates(other) == rates(first)) => {
             vec![of(first, "offered".into(), None)]
@@ -151,7 +151,7 @@ fn offered_series(rows: &Rows, drawn: &[&Row]) -> Vec<ChartSeries> {
 }
 
 /// Returns all intervals, each with its start time since the beginning of the first phase.
-fn intervals(row: &Row) -> impl Iterator<Item = (f64, &Interval)> {
+fn intervals(row: &ScenarioResult) -> impl Iterator<Item = (f64, &Interval)> {
     let mut start = 0.0;
     row.phases.iter().flat_map(move |phase| {
         let began = start;
@@ -166,7 +166,7 @@ fn span_s(phase: &PhaseResult) -> f64 {
 }
 
 /// Returns the phases of the rows, or none if a phase of one row ends noticeably later than that of another.
-fn shared_phases(rows: &[&Row]) -> Vec<Band> {
+fn shared_phases(rows: &[&ScenarioResult]) -> Vec<Band> {
     let mut all = rows.iter().map(|row| phase_bands(row));
     let first = all.next().unwrap_or_default();
     let slack_s = MAX_PHASE_SHIFT * first.last().map_or(0.0, |last| last.to);
@@ -176,12 +176,12 @@ fn shared_phases(rows: &[&Row]) -> Vec<Band> {
     if all.all(is_alike) { first } else { Vec::new() }
 }
 
-fn phase_bands(row: &Row) -> Vec<Band> {
+fn phase_bands(row: &ScenarioResult) -> Vec<Band> {
     let mut from = 0.0;
     let mut bands = Vec::new();
     for (index, phase) in row.phases.iter().enumerate() {
         let to = from + span_s(phase);
-        let has_ramp = row.plan.phases.get(index).is_some_and(|planned| planned.ramp.is_some());
+        let has_ramp = row.scenario.phases.get(index).is_some_and(|planned| planned.ramp.is_some());
         let name = if has_ramp && phase.phase == PhaseKind::Steady { "rising" } else { phase.phase.name() };
         bands.push(Band { from, to, label: name.replace('_', " "), is_fault: false });
         from = to;
@@ -223,7 +223,7 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
 pub(super) fn is_main_resource(rows: &Rows, view: &View) -> bool {
     match view.metric.as_str() {
         MACHINE_LABEL => false,
-        FLUSHES_LABEL => rows.shown().any(|row| row.plan.storage != StorageConfig::Memory),
+        FLUSHES_LABEL => rows.shown().any(|row| row.scenario.storage != StorageConfig::Memory),
         _ => true,
     }
 }
@@ -231,12 +231,12 @@ pub(super) fn is_main_resource(rows: &Rows, view: &View) -> bool {
 /// Returns whether these rows get resource charts. Every load is sampled, but if any scenario measures resources, only
 /// those scenarios are shown.
 fn has_resource_charts(material: &Material, rows: &Rows) -> bool {
-    let is_about = |row: &Row| row.plan.work == Work::Resources;
+    let is_about = |row: &ScenarioResult| row.scenario.work == Work::Resources;
     let any = material.results().any(is_about);
     rows.shown().any(|row| row.resources.is_some() && (!any || is_about(row)))
 }
 
-fn sample_series(rows: &Rows, row: &Row, of: SampleGetter) -> ChartSeries {
+fn sample_series(rows: &Rows, row: &ScenarioResult, of: SampleGetter) -> ChartSeries {
     let samples = row.resources.iter().flat_map(|resources| &resources.samples);
     let start = samples.clone().next().map_or(0.0, |sample| sample.at_s - sample.interval_s);
     ChartSeries {

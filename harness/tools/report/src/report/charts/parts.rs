@@ -1,8 +1,8 @@
 //! Charts that break a request's time down into its consecutive parts.
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::scenario::Work;
 use consensus_bench_load::load::LatencyPart;
 use consensus_bench_table::quantity::in_unit;
 
@@ -20,7 +20,7 @@ pub(super) const SHARES: &str = "shares of the time";
 pub(super) fn card(material: &Material) -> Option<Card> {
     let timed = |rows: &&Rows| rows.shown().any(|result| result.metric(metric::SUBMISSION_NS_MEAN).is_some());
     let scenarios = material.scenarios();
-    let about_latency = |rows: &&Rows| rows.shown().any(|result| result.plan.work == Work::Latency);
+    let about_latency = |rows: &&Rows| rows.shown().any(|result| result.scenario.work == Work::Latency);
     // Every load is timed, but if any scenario measures latency, only those scenarios are shown.
     let any = scenarios.iter().filter(timed).any(|rows| about_latency(&rows));
     let chosen = scenarios.iter().filter(timed).filter(|rows| !any || about_latency(rows));
@@ -31,7 +31,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 }
 
 fn chart(rows: &Rows) -> ChartData {
-    let shown: Vec<&Row> =
+    let shown: Vec<&ScenarioResult> =
         rows.shown().filter(|result| result.metric(metric::SUBMISSION_NS_MEAN).is_some()).collect();
     let has_log = shown.iter().any(|result| mean(result, LatencyPart::Fsync) > 0.0);
     let mut series: Vec<ChartSeries> = Vec::new();
@@ -77,12 +77,12 @@ fn as_shares(times: &View) -> ChartData {
     }
 }
 
-fn part_series(shown: &[&Row], name: &str, of: &dyn Fn(&Row) -> f64) -> ChartSeries {
+fn part_series(shown: &[&ScenarioResult], name: &str, of: &dyn Fn(&ScenarioResult) -> f64) -> ChartSeries {
     let points =
         shown.iter().enumerate().map(|(row, result)| ChartPoint::at(of(result).max(0.0), row as f64));
     ChartSeries { name: name.into(), protocol: None, style: Style::Marks, points: points.collect() }
 }
 
-fn mean(row: &Row, part: LatencyPart) -> f64 {
+fn mean(row: &ScenarioResult, part: LatencyPart) -> f64 {
     row.metric(metric::of_stage(part)[0]).map_or(0.0, |metric| metric.value)
 }

@@ -1,6 +1,6 @@
 //! Charts of a stress test, with a panel for each protocol, because each has its own loads and its own phases.
 
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::PhaseKind;
 
 use super::chart::{Card, ChartData, ReferenceLine, Scale};
@@ -12,7 +12,7 @@ const ABOUT: &str = "Each panel has its own scales and phases, because a ramp en
                      point. Where the commits depart from the offered rate, the protocol no longer keeps up.";
 
 /// Returns whether a row's load has a stress phase.
-pub(super) fn is_stressed(row: &Row) -> bool {
+pub(super) fn is_stressed(row: &ScenarioResult) -> bool {
     row.phases.iter().any(|phase| phase.phase == PhaseKind::Stress)
 }
 
@@ -29,7 +29,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     card_from_views(ids::PHASES, "Where does it break, and how does it recover?", ABOUT, views)
 }
 
-fn panel(rows: &Rows, row: &Row, measure: IntervalMeasure) -> ChartData {
+fn panel(rows: &Rows, row: &ScenarioResult, measure: IntervalMeasure) -> ChartData {
     let mut chart = load_chart(rows, &[row], measure);
     chart.title = format!("{}, {}: {}", rows.title, rows.name_of(row), measure.label());
     let level = |at, label| ReferenceLine { of_x: false, at, label };
@@ -44,7 +44,7 @@ fn panel(rows: &Rows, row: &Row, measure: IntervalMeasure) -> ChartData {
             chart
         }
         IntervalMeasure::P99 => {
-            let target_ms = row.plan.target.response_p99_ms;
+            let target_ms = row.scenario.target.response_p99_ms;
             chart.references.push(level(target_ms * 1e6, format!("target: {target_ms} ms")));
             chart.on(Scale::Log)
         }

@@ -1,7 +1,6 @@
 //! Charts of throughput by clients and by replicas, with the fitted Universal Scalability Law.
 
-use consensus_bench_data::results::{Scalability, ScalabilityCell, UslFit};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Scalability, ScalabilityCell, ScenarioResult, UslFit};
 use consensus_bench_table::quantity::counted;
 
 use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
@@ -37,7 +36,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     card_from_views(ids::SCALABILITY, "How does it scale?", ABOUT, views)
 }
 
-fn scalability_results<'a>(rows: &Rows<'a>) -> Vec<(&'a Row, &'a Scalability)> {
+fn scalability_results<'a>(rows: &Rows<'a>) -> Vec<(&'a ScenarioResult, &'a Scalability)> {
     rows.shown().filter_map(|result| Some((result, result.scalability.as_ref()?))).collect()
 }
 

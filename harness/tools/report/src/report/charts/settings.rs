@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::results::{Metric, Number, NumberKind};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Metric, Number, NumberKind, ScenarioResult};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_table::quantity::{counted, in_unit};
 use consensus_bench_table::{RowNames, is_rising, shows_numbers};
@@ -78,12 +77,13 @@ fn views(rows: &Rows, (quantity, label): (&Key, &str)) -> Vec<View> {
 
 /// Returns the settings that differ between the rows of a protocol, the one with the most values first.
 fn varied_settings<'a>(rows: &Rows<'a>) -> Vec<&'a str> {
-    let differs = |row: &Row, name: &str| {
+    let differs = |row: &ScenarioResult, name: &str| {
         let mut alike = rows.all.iter().filter(|other| other.protocol == row.protocol);
         alike.any(|other| other.settings.get(name) != row.settings.get(name))
     };
-    let of_row =
-        |&row: &&'a Row| row.settings.keys().map(String::as_str).filter(move |name| differs(row, name));
+    let of_row = |&row: &&'a ScenarioResult| {
+        row.settings.keys().map(String::as_str).filter(move |name| differs(row, name))
+    };
     let mut names = Vec::from_iter(rows.all.iter().flat_map(of_row).collect::<BTreeSet<_>>());
     names.sort_by_key(|name| std::cmp::Reverse(values_of(rows, name).len()));
     names
@@ -98,7 +98,7 @@ fn values_of(rows: &Rows, setting: &str) -> Vec<Option<f64>> {
 }
 
 /// Returns the rows of the protocols for which a setting was given.
-fn rows_with<'a>(rows: &Rows<'a>, setting: &str) -> impl Iterator<Item = &'a Row> {
+fn rows_with<'a>(rows: &Rows<'a>, setting: &str) -> impl Iterator<Item = &'a ScenarioResult> {
     let having = rows.all.iter().filter(|row| row.settings.contains_key(setting));
     let protocols: BTreeSet<&String> = having.map(|row| &row.protocol).collect();
     rows.all.iter().copied().filter(move |row| protocols.contains(&row.protocol))
@@ -124,13 +124,13 @@ fn keys_of(rows: &Rows, quantity: &Key) -> Vec<Key> {
 
 fn chart(title: String, rows: &Rows, setting: &str, key: &Key, label: &str) -> ChartData {
     let values = values_of(rows, setting);
-    let shown: Vec<&Row> = rows_with(rows, setting).filter(|row| shows_numbers(row)).collect();
-    let without_setting = |row: &&Row| {
-        let mut rest = Row { variant: Vec::new(), ..(*row).clone() };
+    let shown: Vec<&ScenarioResult> = rows_with(rows, setting).filter(|row| shows_numbers(row)).collect();
+    let without_setting = |row: &&ScenarioResult| {
+        let mut rest = ScenarioResult { variant: Vec::new(), ..(*row).clone() };
         rest.settings.remove(setting);
         rest
     };
-    let rests: Vec<Row> = shown.iter().map(without_setting).collect();
+    let rests: Vec<ScenarioResult> = shown.iter().map(without_setting).collect();
     let names = RowNames::among(&rests);
     let mut series: Vec<ChartSeries> = Vec::new();
     for (row, rest) in shown.iter().zip(&rests) {
@@ -160,7 +160,7 @@ pub(super) fn tell_variants_apart(chart: &mut ChartData) {
     }
 }
 
-fn point(row: &Row, key: &Key, place: usize) -> Option<ChartPoint> {
+fn point(row: &ScenarioResult, key: &Key, place: usize) -> Option<ChartPoint> {
     let number: Number = match key == metric::MAXIMUM_PER_S && is_rising(row) {
         true => row.reached_rate()?,
         false => row.number(key).filter(|number| number.kind != NumberKind::Absent)?,

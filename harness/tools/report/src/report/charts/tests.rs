@@ -1,8 +1,7 @@
 //! Snapshot tests of the stored run's charts, and properties that must hold for any data.
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::Metric;
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{Metric, RunResults, ScenarioResult};
 use consensus_bench_data::scenario::Ramp;
 use consensus_bench_history::{History, Retention};
 use consensus_bench_store::Store;
@@ -61,23 +60,23 @@ fn outage_chart_drops_to_zero_after_the_fault_starts() {
 #[test]
 fn differing_offered_loads_get_one_line_each() {
     let mut run = samples::run();
-    run.rows.retain(|result| result.plan.name == "stress");
-    for result in &mut run.rows {
+    run.results.retain(|result| result.scenario.name == "stress");
+    for result in &mut run.results {
         let intervals = result.phases.iter_mut().flat_map(|phase| &mut phase.intervals);
         intervals.enumerate().for_each(|(index, one)| one.offered_per_s = index as f64);
     }
-    let longest = run.rows.iter().map(|one| one.phases[0].intervals.len()).min().unwrap();
-    for result in &mut run.rows {
+    let longest = run.results.iter().map(|one| one.phases[0].intervals.len()).min().unwrap();
+    for result in &mut run.results {
         result.phases.truncate(1);
         result.phases[0].intervals.truncate(longest);
     }
-    let offered = |run: &Run| -> Vec<(String, Option<String>)> {
+    let offered = |run: &RunResults| -> Vec<(String, Option<String>)> {
         let card = over_time::load_card(&samples::material_from_results("a", run.clone())).unwrap();
         let models = card.views[0].chart.series.iter().filter(|series| series.style == Style::Model);
         models.map(|series| (series.name.clone(), series.protocol.clone())).collect()
     };
     assert_eq!(offered(&run), [("offered".to_string(), None)]);
-    run.rows[1].phases[0].intervals[0].offered_per_s += 1.0;
+    run.results[1].phases[0].intervals[0].offered_per_s += 1.0;
     let names: Vec<String> = offered(&run).into_iter().map(|(name, _)| name).collect();
     assert_eq!(names, ["offered to raft-rs", "offered to openraft", "offered to pbft"]);
     assert!(offered(&run).iter().all(|(_, protocol)| protocol.is_some()));
@@ -86,8 +85,8 @@ fn differing_offered_loads_get_one_line_each() {
 #[test]
 fn a_phase_is_shaded_until_its_last_interval_ends() {
     let mut run = samples::run();
-    run.rows.truncate(1);
-    run.rows[0].phases[0].intervals.last_mut().unwrap().start_s = 9.0;
+    run.results.truncate(1);
+    run.results[0].phases[0].intervals.last_mut().unwrap().start_s = 9.0;
     let card = over_time::load_card(&samples::material_from_results("a", run)).unwrap();
     let chart = &card.views[0].chart;
     assert!(chart.bands[0].to > 9.0 && chart.series[0].points.is_sorted_by(|a, b| a.x < b.x));
@@ -97,18 +96,18 @@ fn a_phase_is_shaded_until_its_last_interval_ends() {
 fn a_band_is_named_after_what_it_covers() {
     let mut material = samples::material();
     let mut ramp = samples::run();
-    ramp.rows.truncate(1);
-    ramp.rows[0].plan.phases[1].ramp = Some(Ramp { increment_per_s: 1e3, interval_s: 0.1 });
+    ramp.results.truncate(1);
+    ramp.results[0].scenario.phases[1].ramp = Some(Ramp { increment_per_s: 1e3, interval_s: 0.1 });
     let over_time = over_time::load_card(&samples::material_from_results("a", ramp)).unwrap();
     assert_eq!(over_time.views[0].chart.bands[1].label, "rising");
     let label =
         |material: &Material| faults::outage_card(material).unwrap().views[0].chart.bands[0].label.clone();
-    let last_for = |row: &mut Row, fault_ns| {
+    let last_for = |row: &mut ScenarioResult, fault_ns| {
         row.faults.iter_mut().flat_map(|fault| &mut fault.cycles).for_each(|cycle| cycle.fault_ns = fault_ns)
     };
-    material.runs[0].rows.iter_mut().for_each(|row| last_for(row, 1_000_000_000));
+    material.runs[0].results.iter_mut().for_each(|row| last_for(row, 1_000_000_000));
     assert_eq!(label(&material), "crash leader");
-    last_for(material.runs[0].rows.iter_mut().find(|row| !row.faults.is_empty()).unwrap(), 2_000_000_000);
+    last_for(material.runs[0].results.iter_mut().find(|row| !row.faults.is_empty()).unwrap(), 2_000_000_000);
     assert_eq!(label(&material), "crash leader, where it lasted longest");
 }
 
@@ -135,7 +134,7 @@ fn the_percentiles_say_when_they_hold_more_than_the_tables() {
     let says_so =
         |material: &Material| percentiles::card(material).unwrap().views[0].chart.title.contains("stalls");
     assert!(!says_so(&material));
-    let row = material.runs[0].rows.iter_mut().find(|row| row.plan.name == "latency").unwrap();
+    let row = material.runs[0].results.iter_mut().find(|row| row.scenario.name == "latency").unwrap();
     let all = row.metric(metric::RESPONSE_NS_P99).unwrap().clone();
     let outside = Metric { key: all.key.with(metric::Variant::OutsideStalls), n: all.n - 1, ..all };
     row.metrics.extend([outside, Metric::measured(metric::STALLED_SHARE, 0.01, None, 1)]);
@@ -149,7 +148,7 @@ fn a_new_level_is_marked_in_the_trend() {
     let mut history = History::open(&store.history_path()).unwrap();
     let run = samples::run();
     let mut result =
-        run.rows.iter().find(|result| result.metric(metric::THROUGHPUT_PER_S).is_some()).unwrap().clone();
+        run.results.iter().find(|result| result.metric(metric::THROUGHPUT_PER_S).is_some()).unwrap().clone();
     result.disturbed.clear();
     for recorded in 0..40 {
         let value = if recorded < 20 { 1_000.0 } else { 2_000.0 } + f64::from(recorded % 3);
@@ -174,13 +173,14 @@ fn each_row_of_a_sweep_has_one_trend_of_its_own_in_combined_runs() {
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let mut history = History::open(&store.history_path()).unwrap();
     let mut run = samples::run();
-    let mut row = run.rows.iter().find(|row| row.metric(metric::THROUGHPUT_PER_S).is_some()).unwrap().clone();
+    let mut row =
+        run.results.iter().find(|row| row.metric(metric::THROUGHPUT_PER_S).is_some()).unwrap().clone();
     row.disturbed.clear();
-    run.rows.clear();
+    run.results.clear();
     for linger_us in [1.0, 2.0] {
         row.settings = [("linger_us".into(), linger_us)].into();
         row.variant = vec![format!("linger_us={linger_us}")];
-        run.rows.push(row.clone());
+        run.results.push(row.clone());
         for _ in 0..2 {
             history.record(&run, &row, &Retention::default()).unwrap();
         }

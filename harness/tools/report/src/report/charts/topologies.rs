@@ -1,6 +1,6 @@
 //! Maps of the topologies used in virtual time.
 
-use consensus_bench_data::row::Run;
+use consensus_bench_data::results::RunResults;
 use consensus_bench_data::topology::{self, Topology};
 
 use super::chart::{Axis, Card, ChartData, ChartForm, ChartPoint, ChartSeries, Scale, Style};
@@ -12,8 +12,8 @@ const ABOUT: &str = "One-way delays between regions. Distances on the map approx
 /// Returns the card for all topologies with more than one region.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut known: Vec<Topology> = Vec::new();
-    for run @ Run { rows, .. } in &material.runs {
-        let used = rows.iter().flat_map(|row| row.plan.work.topologies());
+    for run @ RunResults { results: rows, .. } in &material.runs {
+        let used = rows.iter().flat_map(|row| row.scenario.work.topologies());
         for name in used {
             let own = run.manifest.topologies.get(name).cloned();
             known.extend(own.or_else(|| topology::built_in(name).ok()));
@@ -50,8 +50,7 @@ fn chart(topology: &Topology) -> ChartData {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::Work;
-    use consensus_bench_data::scenario::ExactPlan;
+    use consensus_bench_data::scenario::{ExactPlan, Work};
 
     use super::*;
     use crate::report::samples;
@@ -61,9 +60,9 @@ mod tests {
         let mut run = samples::material().runs.remove(0);
         let own = Topology { name: "ours".into(), ..topology::built_in("wan3").unwrap() };
         run.manifest.topologies.insert("ours.toml".into(), own);
-        for row in &mut run.rows {
+        for row in &mut run.results {
             let topologies = vec!["lan".into(), "ours.toml".into(), "wan5".into(), "gone.toml".into()];
-            row.plan.work = Work::Exact(ExactPlan { topologies, ..ExactPlan::default() });
+            row.scenario.work = Work::Exact(ExactPlan { topologies, ..ExactPlan::default() });
         }
         let card = card(&Material::of_runs("a", vec![run.clone(), run])).unwrap();
         let titles: Vec<&str> = card.views.iter().map(|view| view.chart.title.as_str()).collect();

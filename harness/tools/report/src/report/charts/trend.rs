@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_history::{Direction, Trend, drifts, entry_key, timestamp};
 use consensus_bench_table::quantity;
 
@@ -17,10 +17,11 @@ const ABOUT: &str = "Earlier runs on this machine with the same scenario and set
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
-        let by_key: BTreeMap<String, &Row> = rows.all.iter().map(|&row| (entry_key(row), row)).collect();
+        let by_key: BTreeMap<String, &ScenarioResult> =
+            rows.all.iter().map(|&row| (entry_key(row), row)).collect();
         for metric in TRENDS_OF {
             let of_metric = material.trends.iter().filter(|trend| trend.series.metric == metric);
-            let trends: Vec<(&Trend, &Row)> =
+            let trends: Vec<(&Trend, &ScenarioResult)> =
                 of_metric.filter_map(|trend| Some((trend, *by_key.get(&trend.series.key)?))).collect();
             let Some((first, _)) = trends.first() else { continue };
             let chart = ChartData::lines(
@@ -35,7 +36,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     card_from_views(ids::TREND, "Has it become better or worse?", ABOUT, views)
 }
 
-fn series(trend: &Trend, name: String, row: &Row) -> ChartSeries {
+fn series(trend: &Trend, name: String, row: &ScenarioResult) -> ChartSeries {
     let drifts = drifts(trend);
     let points = trend.series.observations.iter().enumerate().map(|(index, one)| {
         let mut note = timestamp(one.recorded_unix_ms);

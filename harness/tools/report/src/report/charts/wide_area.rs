@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{ExactCell, Number};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ExactCell, Number, ScenarioResult};
 use consensus_bench_table::distinct;
 use consensus_bench_table::quantity::counted;
 
@@ -23,7 +22,7 @@ const METRICS: [(&Key, &str); 2] = [
 ];
 
 /// A row's cells with one cluster size and one number of clients.
-type Cells<'a> = (&'a Row, Vec<&'a ExactCell>);
+type Cells<'a> = (&'a ScenarioResult, Vec<&'a ExactCell>);
 
 /// Returns the card for all scenarios with several topologies.
 pub(super) fn card(material: &Material) -> Option<Card> {
@@ -43,12 +42,12 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     card_from_views(ids::WIDE_AREA, "How long does a request take on each network?", ABOUT, views)
 }
 
-fn sizes(row: &Row) -> BTreeSet<usize> {
+fn sizes(row: &ScenarioResult) -> BTreeSet<usize> {
     closed_loop_cells(row).map(|cell| cell.replicas).collect()
 }
 
 /// Returns the cells of a row's `nth` cluster size. Not every protocol can have the sizes that its scenario names.
-fn cells_of(row: &Row, nth: usize, clients: usize) -> Option<Cells<'_>> {
+fn cells_of(row: &ScenarioResult, nth: usize, clients: usize) -> Option<Cells<'_>> {
     let replicas = sizes(row).into_iter().nth(nth)?;
     Some((
         row,

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use consensus_bench_data::analysis::{UNEQUAL_TIMEOUTS, are_peer_rows, describe_work_beside};
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key, Kind, part_of};
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Better, Metric, NO_OP, guarantee_in_words, verdict_of};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Better, Metric, NO_OP, ScenarioResult, guarantee_in_words, verdict_of};
+use consensus_bench_data::scenario::Work;
 use consensus_bench_data::summary::{OUTAGE, fewer_clients};
 use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{
@@ -54,7 +53,7 @@ impl<'a> BoardBuilder<'a> {
     /// Returns the scenarios that have these kinds of work, in the order of `kinds`.
     fn scenarios_matching(&self, kinds: &[WorkFilter]) -> Vec<&Rows<'a>> {
         let of = |&kind: &WorkFilter| {
-            self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.plan.work)))
+            self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.scenario.work)))
         };
         kinds.iter().flat_map(of).collect()
     }
@@ -80,7 +79,7 @@ impl<'a> BoardBuilder<'a> {
 
     fn fixed_work_rate(&self) -> Option<Board> {
         let rows = *self.scenarios_matching(&[IS_FIXED_WORK]).first()?;
-        let clients = rows.shown().next()?.plan.clients;
+        let clients = rows.shown().next()?.scenario.clients;
         let label = format!("commits per second with {clients} in flight");
         let mut board = self.board(rows, metric::THROUGHPUT_PER_S, &label, ids::FIXED_WORK)?;
         let rankings = self.material.rankings.iter();
@@ -106,8 +105,9 @@ impl<'a> BoardBuilder<'a> {
             None => format!("estimated highest rate{target}"),
         };
         let mut board = self.board(rows, metric::SUSTAINABLE_PER_S, &label, ids::LOAD)?;
-        let open =
-            |row: &Row| row.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none());
+        let open = |row: &ScenarioResult| {
+            row.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none())
+        };
         if rows.shown().any(open) {
             board.note = "≥: the target was still met at the highest load that could be offered.".into();
         }
@@ -130,7 +130,7 @@ impl<'a> BoardBuilder<'a> {
 
     /// Returns the board of a deployment's highest throughput, if that is what its table shows.
     fn deployed_rate(&self, rows: &Rows) -> Option<Board> {
-        let machine = describe_machine(rows.shown().find_map(|row| row.plan.deployment.as_ref())?);
+        let machine = describe_machine(rows.shown().find_map(|row| row.scenario.deployment.as_ref())?);
         let board = self.headline(rows, &Layout::of(&rows.all))?;
         let is_rate = board.metric.has_quantity_of(metric::THROUGHPUT_PER_S);
         is_rate.then(|| Board { note: format!("Each replica has {machine}."), ..board })
@@ -162,7 +162,7 @@ impl<'a> BoardBuilder<'a> {
         // The rates of the phases before a throughput search are unsuitable for measuring the cost of a commit.
         let cpu = match rows.shown().any(|result| result.throughput.is_some()) {
             true => of(metric::SATURATED_CPU_NS_PER_COMMIT, "CPU time per commit at saturation", ids::LOAD),
-            false if rows.shown().any(|row| IS_FIXED_WORK(&row.plan.work)) => {
+            false if rows.shown().any(|row| IS_FIXED_WORK(&row.scenario.work)) => {
                 of(metric::CPU_NS_PER_COMMIT, "CPU time per commit", ids::FIXED_WORK)
             }
             false => of(metric::CPU_NS_PER_COMMIT, "CPU time per commit", ids::RESOURCES),
@@ -233,7 +233,7 @@ impl<'a> BoardBuilder<'a> {
         let rankings = rankings.filter(|one| one.scenario == rows.scenario && one.metric == outage.name());
         let left_out = rankings.flat_map(|one| &one.not_ranked).filter(|one| one.reason == UNEQUAL_TIMEOUTS);
         let left_out: BTreeSet<_> = left_out.map(|one| &one.protocol).collect();
-        let describe = |row: &Row| {
+        let describe = |row: &ScenarioResult| {
             let name = rows.name_of(row);
             let is_named =
                 left_out.contains(&row.row_name()) && group.rows.iter().any(|one| one.name == name);
@@ -288,9 +288,9 @@ impl<'a> BoardBuilder<'a> {
         metric: &Key,
         label: &str,
         card: &'static str,
-        value_of: impl Fn(&Row) -> Option<(Key, (Metric, Option<usize>))>,
+        value_of: impl Fn(&ScenarioResult) -> Option<(Key, (Metric, Option<usize>))>,
     ) -> Option<Board> {
-        let mut groups: Vec<(&Row, BoardGroup)> = Vec::new();
+        let mut groups: Vec<(&ScenarioResult, BoardGroup)> = Vec::new();
         let mut first: Option<Metric> = None;
         for result in rows.shown() {
             let Some((key, (found, size))) = value_of(result) else { continue };
@@ -306,7 +306,7 @@ impl<'a> BoardBuilder<'a> {
             }
         }
         let Metric { unit, better, .. } = first?;
-        let firsts: Vec<&Row> = groups.iter().map(|(first, _)| *first).collect();
+        let firsts: Vec<&ScenarioResult> = groups.iter().map(|(first, _)| *first).collect();
         for (first, group) in &mut groups {
             let others = firsts.iter().filter(|other| other.promise == first.promise);
             let mut differences: Vec<String> = Vec::new();
@@ -335,7 +335,7 @@ fn format_offered_rates(rows: &Rows) -> Option<String> {
 
 /// Marks a board whose rows ran in virtual time.
 fn with_clock_note(rows: &Rows, mut board: Board) -> Board {
-    if rows.shown().all(|row| row.plan.work.is_virtual()) {
+    if rows.shown().all(|row| row.scenario.work.is_virtual()) {
         board.note = format!("Simulated. {}", board.note).trim_end().into();
     }
     board
@@ -348,14 +348,14 @@ fn sorted_with_verdict(mut group: BoardGroup, better: Better) -> BoardGroup {
 }
 
 /// Returns whether a row lost nothing, or lost only writes whose loss its authors document.
-pub(super) fn loses_only_as_documented(row: &Row) -> bool {
+pub(super) fn loses_only_as_documented(row: &ScenarioResult) -> bool {
     row.commands_lost().unwrap_or(0) == 0 || verdict_of(row).is_documented_loss()
 }
 
 /// Describes the losses of acknowledged commands. It includes rows whose numbers are withheld, as they are after a
 /// loss.
 fn describe_losses(rows: &Rows) -> String {
-    let (unknown, known): (Vec<&Row>, Vec<&Row>) =
+    let (unknown, known): (Vec<&ScenarioResult>, Vec<&ScenarioResult>) =
         rows.all.iter().partition(|result| result.commands_lost().is_none() && result.reads_missed_writes());
     let cycles: usize = known.iter().flat_map(|result| &result.faults).map(|fault| fault.cycles.len()).sum();
     let faults = counted(cycles, "fault");

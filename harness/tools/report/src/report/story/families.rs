@@ -1,10 +1,8 @@
 //! The one table of the summary: each protocol's throughput, CPU time, response times, memory, pause and outage.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Metric, NO_OP, Number, NumberKind, Recommendation};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::results::{Metric, NO_OP, Number, NumberKind, Recommendation, ScenarioResult};
+use consensus_bench_data::scenario::{StorageConfig, Work};
 use consensus_bench_data::summary::{OUTAGE, fixed_commands, is_durable, was_cut_short};
 use consensus_bench_profile::{Owner, ProfiledBuild};
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -69,18 +67,18 @@ impl Measure {
 
     /// Returns the priority of a row as the column's source, or `None` if the row measures something else. The row with
     /// the lowest value is shown.
-    fn priority(self, row: &Row) -> Option<u8> {
-        let work = &row.plan.work;
+    fn priority(self, row: &ScenarioResult) -> Option<u8> {
+        let work = &row.scenario.work;
         let is_fixed = matches!(work, Work::FixedWork(_));
         match self {
             Measure::Throughput | Measure::Cpu => {
-                (is_fixed && row.plan.storage == StorageConfig::Memory).then_some(0)
+                (is_fixed && row.scenario.storage == StorageConfig::Memory).then_some(0)
             }
             Measure::DurableThroughput => (is_fixed && is_durable(row)).then_some(0),
             Measure::Sustained | Measure::Memory | Measure::Pause => Some(is_durable(row).into()),
             Measure::P50 | Measure::P99 => {
                 let is_load = matches!(work, Work::Load | Work::Latency | Work::Resources);
-                let is_constant = row.plan.phases.iter().all(|phase| phase.ramp.is_none());
+                let is_constant = row.scenario.phases.iter().all(|phase| phase.ramp.is_none());
                 (is_load && is_constant).then_some(u8::from(*work != Work::Load))
             }
             Measure::Outage => Some(work.is_virtual().into()),
@@ -93,7 +91,7 @@ impl Measure {
 struct Entry<'a> {
     measure: Measure,
     number: Number,
-    row: &'a Row,
+    row: &'a ScenarioResult,
     /// The harness's share of a CPU time, if the row's own run has profiled it.
     of_harness: Option<f64>,
 }
@@ -126,11 +124,11 @@ impl Entry<'_> {
     }
 }
 
-fn share_of_harness(material: &Material, row: &Row) -> Option<f64> {
-    let name = format!("{}/{}", row.plan.name, row.protocol);
+fn share_of_harness(material: &Material, row: &ScenarioResult) -> Option<f64> {
+    let name = format!("{}/{}", row.scenario.name, row.protocol);
     let found = material.profiles.iter().find(|one| one.profile.attribution.name() == name)?;
     let build = ProfiledBuild::read(&found.profile.files.folder);
-    let run = material.runs.iter().find(|run| run.rows.iter().any(|own| std::ptr::eq(own, row)))?;
+    let run = material.runs.iter().find(|run| run.results.iter().any(|own| std::ptr::eq(own, row)))?;
     // Any other profile may be of another program or another load.
     build.owners.share(Owner::Harness).filter(|_| build.taken_by.as_ref() == Some(&run.run_id))
 }
@@ -144,7 +142,7 @@ pub struct Family<'a> {
     pub protocol: &'a str,
     entries: Vec<Entry<'a>>,
     /// The result of `no-op` in the scenario that the response times come from.
-    floor: Option<&'a Row>,
+    floor: Option<&'a ScenarioResult>,
     /// The change that is worth trying first, if there is one.
     pub steps: Vec<&'a Recommendation>,
 }
@@ -152,7 +150,7 @@ pub struct Family<'a> {
 /// Returns a line for each protocol, by family and in the order of the first results. Protocols that ran in only a few
 /// scenarios are left out.
 pub fn families(material: &Material) -> Vec<Family<'_>> {
-    let real = || material.results().filter(|row| !row.plan.work.is_virtual() && row.protocol != NO_OP);
+    let real = || material.results().filter(|row| !row.scenario.work.is_virtual() && row.protocol != NO_OP);
     let count = |protocol: &str| real().filter(|row| row.protocol == protocol).count();
     let protocols = distinct(real().map(|row| row.protocol.as_str()));
     let most = protocols.iter().map(|protocol| count(protocol)).max().unwrap_or(0);
@@ -164,7 +162,7 @@ pub fn families(material: &Material) -> Vec<Family<'_>> {
 }
 
 impl<'a> Family<'a> {
-    fn new(material: &'a Material, first: &'a Row) -> Family<'a> {
+    fn new(material: &'a Material, first: &'a ScenarioResult) -> Family<'a> {
         let own = || material.results().filter(|row| row.protocol == first.protocol && shows_numbers(row));
         let entry = |measure: Measure| {
             let found =
@@ -178,8 +176,8 @@ impl<'a> Family<'a> {
         };
         let entries: Vec<_> = Measure::ALL.into_iter().filter_map(entry).collect();
         let timed = entries.iter().find(|entry| entry.measure == Measure::P50);
-        let is_floor = |row: &&Row| {
-            timed.is_some_and(|timed| timed.row.plan.name == row.plan.name)
+        let is_floor = |row: &&ScenarioResult| {
+            timed.is_some_and(|timed| timed.row.scenario.name == row.scenario.name)
                 && row.protocol == NO_OP
                 && shows_numbers(row)
         };
@@ -226,7 +224,11 @@ fn entries<'a>(families: &'a [Family], measure: Measure) -> impl Iterator<Item =
 }
 
 /// Returns the distinct texts that `text` gives for the rows of a column, or `None` if there are none.
-fn conditions(families: &[Family], measure: Measure, text: fn(&Row) -> Option<String>) -> Option<String> {
+fn conditions(
+    families: &[Family],
+    measure: Measure,
+    text: fn(&ScenarioResult) -> Option<String>,
+) -> Option<String> {
     let texts: Vec<_> = entries(families, measure).filter_map(|entry| text(entry.row)).collect();
     Some(distinct(texts.iter().map(String::as_str)).join(" or ")).filter(|texts| !texts.is_empty())
 }
@@ -234,9 +236,9 @@ fn conditions(families: &[Family], measure: Measure, text: fn(&Row) -> Option<St
 fn describe_throughput(families: &[Family]) -> Vec<String> {
     let work = |measure| {
         conditions(families, measure, |row| {
-            let Work::FixedWork(work) = row.plan.work else { return None };
+            let Work::FixedWork(work) = row.scenario.work else { return None };
             let commands = quantity::count(fixed_commands(work) as f64);
-            Some(format!("{commands} commands, {} in flight", row.plan.clients))
+            Some(format!("{commands} commands, {} in flight", row.scenario.clients))
         })
     };
     let works = [
@@ -245,7 +247,7 @@ fn describe_throughput(families: &[Family]) -> Vec<String> {
     ];
     let works = works.into_iter().flatten().collect::<Vec<_>>().join("; ");
     let target =
-        conditions(families, Measure::Sustained, |row| Some(row.plan.target.response_p99_ms.to_string()));
+        conditions(families, Measure::Sustained, |row| Some(row.scenario.target.response_p99_ms.to_string()));
     let sentences = [
         (!works.is_empty()).then(|| format!("Commits/s (any range spans its rounds): {works}")),
         target.map(|ms| format!("Sustained: with p99 ≤ {ms} ms")),
@@ -265,7 +267,7 @@ fn describe_others(families: &[Family]) -> Vec<String> {
     let floor = if floors.is_empty() { String::new() } else { format!(" ({NO_OP}: {})", floors.join(", ")) };
     let intervals: Vec<String> = entries(families, Measure::Pause)
         .filter_map(|entry| {
-            let Row { protocol, record, family, .. } = entry.row;
+            let ScenarioResult { protocol, record, family, .. } = entry.row;
             // An adapter may have a fixed interval.
             let has_log = ["raft", "paxos", "byzantine"].contains(&family.as_str());
             let fixed = (has_log && !record.lived_once).then_some("interval of compaction");

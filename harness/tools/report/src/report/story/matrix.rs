@@ -1,9 +1,7 @@
 //! The table of every protocol under every scenario, with each scenario's main metric.
 
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::{Key, Part, part_of};
-use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, verdict_of};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, ScenarioResult, verdict_of};
 use consensus_bench_table::{Layout, distinct, offered_rates};
 
 use super::{metric_of, shown};
@@ -53,8 +51,7 @@ impl Matrix {
     }
 
     /// Builds the matrix from all results.
-    pub fn of(material: &impl ToInner<Material>) -> Matrix {
-        let material = &*material.to_inner();
+    pub fn of(material: &Material) -> Matrix {
         let scenarios = material.scenarios();
         let mut columns = Vec::new();
         let mut layouts = Vec::new();
@@ -80,11 +77,11 @@ impl Matrix {
 }
 
 /// Returns the name of a row's line. Rows that differ only in network or storage share one, which shows the first.
-fn line_name(row: &Row) -> String {
+fn line_name(row: &ScenarioResult) -> String {
     row.protocol.clone() + &row.variant_after(" ")
 }
 
-fn cell(material: &Material, result: Option<&Row>, layout: &Layout) -> MatrixCell {
+fn cell(material: &Material, result: Option<&ScenarioResult>, layout: &Layout) -> MatrixCell {
     let Some(result) = result else {
         return MatrixCell { text: "–".into(), ..MatrixCell::default() };
     };
@@ -119,22 +116,22 @@ fn cell(material: &Material, result: Option<&Row>, layout: &Layout) -> MatrixCel
 }
 
 /// Returns a row's headline, with its cluster's size if that differs from the size in the heading.
-pub(super) fn headline_of(row: &Row, layout: &Layout) -> Option<(Metric, Option<usize>)> {
+pub(super) fn headline_of(row: &ScenarioResult, layout: &Layout) -> Option<(Metric, Option<usize>)> {
     let key = layout.headline_of(row);
     let size = key.part().replicas().filter(|&size| Some(size) != layout.headline.metric.part().replicas());
     Some((metric_of(row, &key)?, size))
 }
 
 /// Formats the rate of a row whose main number was measured at a constant rate.
-pub(super) fn constant_rate(row: &Row) -> Option<String> {
+pub(super) fn constant_rate(row: &ScenarioResult) -> Option<String> {
     let is_constant =
-        row.plan.measured_ramp().is_none() && row.throughput.is_none() && row.breaking_point().is_none();
+        row.scenario.measured_ramp().is_none() && row.throughput.is_none() && row.breaking_point().is_none();
     offered_rates(row.measured_intervals()).filter(|_| is_constant)
 }
 
 /// Returns a metric of a result. If the protocol does not support the metric's cluster size, returns the same cost for
 /// its smallest cluster, with that cluster's size.
-pub(super) fn metric_or_smallest(row: &Row, key: &Key) -> Option<(Metric, Option<usize>)> {
+pub(super) fn metric_or_smallest(row: &ScenarioResult, key: &Key) -> Option<(Metric, Option<usize>)> {
     if let Some(found) = metric_of(row, key) {
         return Some((found, None));
     }
@@ -155,11 +152,10 @@ pub(super) fn with_cluster_size(shown: String, replicas: Option<usize>) -> Strin
     }
 }
 
-/// Returns the ranking that contains this row with this value. Older versions also stored rankings of a single row,
-/// which are ignored.
+/// Returns the ranking that contains this row with this value. A ranking of a single row says nothing, and is ignored.
 pub(super) fn find_ranking<'a>(
     material: &'a Material,
-    result: &Row,
+    result: &ScenarioResult,
     key: &Key,
     value: f64,
 ) -> Option<&'a Ranking> {
@@ -167,7 +163,7 @@ pub(super) fn find_ranking<'a>(
     material.rankings.iter().find(|ranking| {
         ranking.metric == key.name()
             && ranking.places.len() > 1
-            && ranking.scenario == result.plan.name
+            && ranking.scenario == result.scenario.name
             && ranking.promise == result.promise
             && ranking.places.iter().any(|place| place.protocol == row && place.value == value)
     })
@@ -182,9 +178,9 @@ pub(super) struct NoNumbersReason {
 }
 
 /// Returns the reason why a result has no numbers, or `None` if it has some or is unsafe.
-pub(super) fn no_numbers_reason(row: &Row) -> Option<NoNumbersReason> {
+pub(super) fn no_numbers_reason(row: &ScenarioResult) -> Option<NoNumbersReason> {
     let of = |failed: bool, reason: &str| {
-        Some(NoNumbersReason { reason: format!("{}: {reason}", row.plan.name), failed })
+        Some(NoNumbersReason { reason: format!("{}: {reason}", row.scenario.name), failed })
     };
     if let Some(reason) = row.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
         return of(false, reason);

@@ -77,8 +77,8 @@ fn describe_trial_load(material: &Material, step: &Recommendation) -> String {
     // Trials of throughput use a closed loop.
     let throughput = metric::THROUGHPUT_PER_S.name();
     let is_open = matches!(&step.status, Status::Verified { effect, .. } if effect.metric != throughput);
-    let row = material.results().find(|row| (&row.protocol, &row.plan.name) == (protocol, scenario));
-    match row.filter(|_| is_open).and_then(|row| row.plan.constant_rate_per_s()) {
+    let row = material.results().find(|row| (&row.protocol, &row.scenario.name) == (protocol, scenario));
+    match row.filter(|_| is_open).and_then(|row| row.scenario.constant_rate_per_s()) {
         Some(rate_per_s) => format!("at {}", quantity::in_unit(rate_per_s, "1/s")),
         None => format!("in {scenario}"),
     }
@@ -89,6 +89,6 @@ fn describe_trial_load(material: &Material, step: &Recommendation) -> String {
 fn prove_command(material: &Material, protocol: &str) -> Option<String> {
     let rows = || material.results().filter(|row| row.protocol == protocol);
     let is_refused = rows().any(|row| row.family == "gossip" || row.metric(metric::THROUGH_PIPE).is_some());
-    (!is_refused && rows().any(|row| row.plan.work.is_virtual()))
+    (!is_refused && rows().any(|row| row.scenario.work.is_virtual()))
         .then(|| with_own_command(format!("cargo consensus-bench prove --protocol {protocol}")))
 }

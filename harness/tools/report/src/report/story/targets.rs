@@ -1,11 +1,8 @@
 //! Checks a protocol against three targets: latency, CPU headroom and stable memory.
 
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Better, Metric, NumberKind, Resource};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::Target;
+use consensus_bench_data::results::{Better, Metric, NumberKind, Resource, ScenarioResult};
+use consensus_bench_data::scenario::{Target, Work};
 use consensus_bench_data::threshold::{ThresholdOutcome, kept};
 use consensus_bench_table::{quantity, shows_numbers};
 
@@ -38,21 +35,20 @@ struct TargetVerdict<'a> {
     value: f64,
     better: Better,
     kind: NumberKind,
-    result: &'a Row,
+    result: &'a ScenarioResult,
 }
 
 impl Targets {
     /// Checks all results of one protocol against the targets. Rising loads and faults are excluded, because they are
     /// meant to miss the targets.
-    pub fn of(rows: &[&impl ToInner<Row>]) -> Targets {
-        let rows: Vec<_> = rows.iter().map(|&row| row.to_inner()).collect();
+    pub fn of(rows: &[&ScenarioResult]) -> Targets {
         let rows = &rows.iter().map(|row| &**row).collect::<Vec<_>>();
-        let steady: Vec<&Row> = rows
+        let steady: Vec<&ScenarioResult> = rows
             .iter()
             .copied()
             .filter(|result| shows_numbers(result))
-            .filter(|result| matches!(result.plan.work, Work::Load | Work::Latency | Work::Resources))
-            .filter(|result| result.plan.phases.iter().all(|phase| phase.ramp.is_none()))
+            .filter(|result| matches!(result.scenario.work, Work::Load | Work::Latency | Work::Resources))
+            .filter(|result| result.scenario.phases.iter().all(|phase| phase.ramp.is_none()))
             .collect();
         Targets([
             check_latency(&steady),
@@ -65,9 +61,9 @@ impl Targets {
 /// Judges each row that measured `metric`, and returns the worst verdict. Among equal verdicts it returns the value
 /// nearest to its limit or farthest beyond it, according to the metric's better direction.
 fn worst_verdict<'a>(
-    steady: &[&'a Row],
+    steady: &[&'a ScenarioResult],
     key: &Key,
-    judge: impl Fn(&'a Row, &Metric) -> (ThresholdOutcome, f64),
+    judge: impl Fn(&'a ScenarioResult, &Metric) -> (ThresholdOutcome, f64),
 ) -> Option<TargetVerdict<'a>> {
     let judged = steady.iter().filter_map(|result| {
         let found = result.headline(key).filter(|metric| metric.value.is_finite())?;
@@ -111,19 +107,19 @@ fn to_held(
         NumberKind::Absent => ", from few samples",
         _ => "",
     };
-    let evidence = evidence(judged, &judged.result.plan.name) + kind + why;
+    let evidence = evidence(judged, &judged.result.scenario.name) + kind + why;
     CheckedTarget { target, met: Some(judged.met), evidence }
 }
 
 /// Checks the latency target. The p99 and the success ratio are judged together, because lost requests make the other
 /// requests' times look better.
-fn check_latency(steady: &[&Row]) -> CheckedTarget {
+fn check_latency(steady: &[&ScenarioResult]) -> CheckedTarget {
     let p99 = worst_verdict(steady, metric::RESPONSE_NS_P99, |result, metric| {
-        let limit = result.plan.target.response_p99_ms * 1e6;
+        let limit = result.scenario.target.response_p99_ms * 1e6;
         (kept(result, metric, f64::NEG_INFINITY, limit), limit)
     });
     let success = worst_verdict(steady, metric::SUCCESS_RATIO, |result, metric| {
-        let least = result.plan.target.success;
+        let least = result.scenario.target.success;
         (kept(result, metric, least, f64::INFINITY), least)
     });
     // If both verdicts are equal, report the p99, unless failed requests explain it.
@@ -132,7 +128,7 @@ fn check_latency(steady: &[&Row]) -> CheckedTarget {
     });
     let judged = if by_success { success } else { p99 };
     let Target { response_p99_ms, success } =
-        judged.as_ref().map_or(Target::default(), |worst| worst.result.plan.target);
+        judged.as_ref().map_or(Target::default(), |worst| worst.result.scenario.target);
     let target = format!("p99 ≤ {response_p99_ms} ms with {} success", quantity::share(success));
     to_held(target, judged.as_ref(), |worst, scenario| match by_success {
         true => format!("{} success in {scenario}", quantity::share(worst.value)),
@@ -140,7 +136,7 @@ fn check_latency(steady: &[&Row]) -> CheckedTarget {
     })
 }
 
-fn check_cpu(steady: &[&Row]) -> CheckedTarget {
+fn check_cpu(steady: &[&ScenarioResult]) -> CheckedTarget {
     let judged = worst_verdict(steady, metric::CPU_CLUSTER_SHARE, |result, metric| {
         (kept(result, metric, f64::NEG_INFINITY, MAX_CPU_SHARE), MAX_CPU_SHARE)
     });
@@ -150,7 +146,7 @@ fn check_cpu(steady: &[&Row]) -> CheckedTarget {
 }
 
 /// Judges memory by a long life, which has been through its compactions unless its time limit ended it.
-fn check_settled_memory(rows: &[&Row]) -> Option<CheckedTarget> {
+fn check_settled_memory(rows: &[&ScenarioResult]) -> Option<CheckedTarget> {
     let mut lives = rows.iter().filter(|row| shows_numbers(row));
     let (row, level) = lives.find_map(|row| Some((row, row.number(metric::SETTLED_HEAP_BYTES)?)))?;
     let (met, seen) = match row.metric(metric::UNSETTLED_BYTES_PER_COMMIT) {
@@ -165,14 +161,14 @@ fn check_settled_memory(rows: &[&Row]) -> Option<CheckedTarget> {
     Some(CheckedTarget {
         target: "memory stable".into(),
         met: Some(met),
-        evidence: format!("{seen} in {}", row.plan.name),
+        evidence: format!("{seen} in {}", row.scenario.name),
     })
 }
 
 /// Judges memory by its growth under a steady load. The search for bottlenecks has already distinguished growth from
 /// noise.
-fn check_memory_growth(steady: &[&Row]) -> CheckedTarget {
-    let grows = |row: &Row| {
+fn check_memory_growth(steady: &[&ScenarioResult]) -> CheckedTarget {
+    let grows = |row: &ScenarioResult| {
         let found = row.resources.iter().flat_map(|resources| &resources.bottlenecks);
         found.into_iter().any(|found| found.resource == Resource::Memory && found.unit == "bytes/s")
     };

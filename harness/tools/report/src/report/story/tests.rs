@@ -1,8 +1,7 @@
 //! Tests of the verdicts: the winner, its margin and the uncertainty.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Bottleneck, Resource, Severity};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::results::{Bottleneck, Resource, RunResults, ScenarioResult, Severity};
 use consensus_bench_data::threshold::ThresholdOutcome;
 
 use super::*;
@@ -10,7 +9,7 @@ use crate::report::samples;
 
 fn metric(value: f64) -> Metric {
     let run = samples::run();
-    Metric { value, ..run.rows[0].metrics[0].clone() }
+    Metric { value, ..run.results[0].metrics[0].clone() }
 }
 
 fn row(protocol: &str, value: f64, place: Option<usize>, ratio: Option<(f64, f64, f64)>) -> BoardRow {
@@ -72,12 +71,12 @@ fn only_protocols_with_the_same_guarantee_are_compared() {
 fn unsafe_rows_are_withheld_and_disturbed_rows_marked() {
     let mut material = samples::material();
     let run = &mut material.runs[0];
-    run.rows[0].outcome = Outcome::Unsafe;
-    run.rows[0].safety.violations = vec!["two orders".into()];
-    run.rows[0].withhold();
-    run.rows[1].disturbed = vec!["a noisy neighbour".into()];
-    let first = run.rows[0].protocol.clone();
-    let second = run.rows[1].protocol.clone();
+    run.results[0].outcome = Outcome::Unsafe;
+    run.results[0].safety.violations = vec!["two orders".into()];
+    run.results[0].withhold();
+    run.results[1].disturbed = vec!["a noisy neighbour".into()];
+    let first = run.results[0].protocol.clone();
+    let second = run.results[1].protocol.clone();
     let story = RunSummary::of(&material);
     let cell = |protocol: &str| {
         let row = story.matrix.rows.iter().find(|(name, _)| name == protocol).unwrap();
@@ -91,7 +90,8 @@ fn unsafe_rows_are_withheld_and_disturbed_rows_marked() {
 
 #[test]
 fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
-    let mut results: Vec<_> = samples::run().rows.into_iter().filter(|row| !row.faults.is_empty()).collect();
+    let mut results: Vec<_> =
+        samples::run().results.into_iter().filter(|row| !row.faults.is_empty()).collect();
     results.truncate(1);
     let row = &mut results[0];
     row.protocol = "redis".into();
@@ -136,27 +136,27 @@ fn memory_that_grows_is_a_miss_only_once_logs_were_compacted() {
 #[test]
 fn target_is_judged_by_the_worst_measurement() {
     let mut run = samples::run();
-    run.rows.retain(|result| result.protocol == "raft-rs");
-    run.rows.iter_mut().for_each(|result| result.disturbed.clear());
-    let of = |rows: &[Row]| Targets::of(&rows.iter().collect::<Vec<_>>());
-    for result in run.rows.iter_mut().filter(|result| result.plan.name == "resources") {
+    run.results.retain(|result| result.protocol == "raft-rs");
+    run.results.iter_mut().for_each(|result| result.disturbed.clear());
+    let of = |rows: &[ScenarioResult]| Targets::of(&rows.iter().collect::<Vec<_>>());
+    for result in run.results.iter_mut().filter(|result| result.scenario.name == "resources") {
         result.metrics.retain(|metric| metric.key.name() != "cpu_machine_share");
         let shares = [("cpu_machine_share", 1.0), ("cpu_cluster_share", 0.1)];
         result
             .metrics
             .extend(shares.map(|(name, share)| Metric::measured(&Key::parse(name), share, None, 1)));
     }
-    let Targets([latency, cpu, _]) = of(&run.rows);
+    let Targets([latency, cpu, _]) = of(&run.results);
     assert_eq!(latency.met, Some(ThresholdOutcome::Yes), "{latency:?}");
     assert_eq!(cpu.met, Some(ThresholdOutcome::Yes), "other programs do not count: {cpu:?}");
-    let p99 = |rows: &mut Vec<Row>, scenario: &str, [lower, value, upper]: [f64; 3]| {
-        let result = rows.iter_mut().find(|result| result.plan.name == scenario).unwrap();
+    let p99 = |rows: &mut Vec<ScenarioResult>, scenario: &str, [lower, value, upper]: [f64; 3]| {
+        let result = rows.iter_mut().find(|result| result.scenario.name == scenario).unwrap();
         let found = result.metrics.iter_mut().find(|one| one.key.name() == "response_ns_p99").unwrap();
         found.lower = Some(lower);
         found.value = value;
         found.upper = Some(upper);
     };
-    let mut slow = run.rows.clone();
+    let mut slow = run.results.clone();
     p99(&mut slow, "resources", [0.9e8, 0.95e8, 1.2e8]);
     let Targets([latency, ..]) = of(&slow);
     assert_eq!(latency.met, Some(ThresholdOutcome::Unknown), "{latency:?}");
@@ -171,8 +171,8 @@ fn target_is_judged_by_the_worst_measurement() {
     );
     // Each scenario is judged by its own latency target.
     slow.iter_mut()
-        .filter(|result| result.plan.name == "latency")
-        .for_each(|result| result.plan.target.response_p99_ms = 300.0);
+        .filter(|result| result.scenario.name == "latency")
+        .for_each(|result| result.scenario.target.response_p99_ms = 300.0);
     let Targets([latency, ..]) = of(&slow);
     assert_eq!(
         (latency.met, latency.target.as_str()),
@@ -191,7 +191,7 @@ fn low_success_ratio_alone_misses_the_latency_target() {
     results[0].disturbed.clear();
     let judged = |value: f64, [lower, upper]: [f64; 2]| {
         let mut result = results[0].clone();
-        result.plan.target.success = 0.99;
+        result.scenario.target.success = 0.99;
         let found = result.metrics.iter_mut().find(|one| one.key.name() == "success_ratio").unwrap();
         found.lower = Some(lower);
         found.value = value;
@@ -210,12 +210,12 @@ fn low_success_ratio_alone_misses_the_latency_target() {
     assert_eq!(judged(0.0, [0.0, 0.0]).met, Some(ThresholdOutcome::No));
 }
 
-fn sample_results(scenario: &str) -> Vec<Row> {
-    samples::run().rows.into_iter().filter(|result| result.plan.name == scenario).collect()
+fn sample_results(scenario: &str) -> Vec<ScenarioResult> {
+    samples::run().results.into_iter().filter(|result| result.scenario.name == scenario).collect()
 }
 
-fn material_with(results: Vec<Row>) -> Material {
-    samples::material_from_results("a", Run { rows: results, analysis: None, ..samples::run() })
+fn material_with(results: Vec<ScenarioResult>) -> Material {
+    samples::material_from_results("a", RunResults { results: results, analysis: None, ..samples::run() })
 }
 
 #[test]
@@ -262,10 +262,10 @@ fn same_guarantee_under_two_plans_gives_two_groups() {
     let mut others = results.clone();
     for other in &mut others {
         other.protocol += "-other";
-        other.plan.replicas += 2;
+        other.scenario.replicas += 2;
     }
-    results.retain(|result| result.plan.replicas == 3);
-    others.retain(|result| result.plan.replicas == 5);
+    results.retain(|result| result.scenario.replicas == 3);
+    others.retain(|result| result.scenario.replicas == 5);
     let story = RunSummary::of(&material_with([results, others].concat()));
     let groups: Vec<_> = story.leader[0]
         .groups
@@ -307,9 +307,9 @@ fn verdicts_on_exact_counts_have_no_chance_caveat() {
 #[test]
 fn the_floor_gets_no_cost_from_another_load_and_each_number_names_its_scenario() {
     let mut run = samples::run();
-    let mut floor = run.rows.iter().find(|row| row.plan.name == "latency").unwrap().clone();
+    let mut floor = run.results.iter().find(|row| row.scenario.name == "latency").unwrap().clone();
     floor.protocol = consensus_bench_data::results::NO_OP.into();
-    run.rows.push(floor);
+    run.results.push(floor);
     let story = RunSummary::of(&samples::material_from_results("a", run));
     assert_eq!(story.costs.len(), 1);
     let verdicts: Vec<_> = story.protocols.iter().map(|one| one.verdict.as_str()).collect();

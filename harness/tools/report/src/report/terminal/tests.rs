@@ -2,8 +2,9 @@
 
 use consensus_bench_advise::measured::{CPU_SHARE, MedianShift, enter_trial};
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Outcome, Severity};
-use consensus_bench_data::row::Run;
+use consensus_bench_data::results::{
+    Advice, Change, Confidence, Effect, Evidence, Outcome, RunResults, Severity,
+};
 use consensus_bench_data::scenario::StorageConfig;
 
 use super::*;
@@ -24,12 +25,12 @@ fn the_summary_fits_its_width_and_says_the_same_without_colours() {
 }
 
 /// Returns the stored run with rows of fixed work and of a long life for raft-rs.
-fn with_fixed_work(change: impl Fn(&mut Row)) -> Material {
-    use consensus_bench_data::plan::Plans;
+fn with_fixed_work(change: impl Fn(&mut ScenarioResult)) -> Material {
     use consensus_bench_data::results::Metric;
+    use consensus_bench_data::scenario::Scenarios;
 
     let mut material = samples::material();
-    let rows = &mut material.runs[0].rows;
+    let rows = &mut material.runs[0].results;
     rows.retain(|row| row.protocol == "raft-rs" && row.throughput.is_none());
     rows.iter_mut().for_each(|row| row.disturbed.clear());
     let measured = |key, value, bounds| Metric::measured(key, value, bounds, 5);
@@ -41,8 +42,14 @@ fn with_fixed_work(change: impl Fn(&mut Row)) -> Material {
         ("fixed_work_wal", vec![measured(metric::THROUGHPUT_PER_S, 150e3, Some((80e3, 190e3)))]),
         ("long_life", life.map(|(key, value)| measured(key, value, None)).into()),
     ] {
-        let plan = Plans::of_profile("quick").unwrap().take(scenario).unwrap();
-        let mut row = Row { plan, metrics, phases: Vec::new(), resources: None, ..rows[0].clone() };
+        let plan = Scenarios::of_profile("quick").unwrap().take(scenario).unwrap();
+        let mut row = ScenarioResult {
+            scenario: plan,
+            metrics,
+            phases: Vec::new(),
+            resources: None,
+            ..rows[0].clone()
+        };
         change(&mut row);
         rows.push(row);
     }
@@ -78,19 +85,19 @@ fn a_star_marks_times_and_rates_but_neither_cpu_time_nor_memory() {
 fn summary_reports_no_success_after_a_failure() {
     let mut material = samples::material();
     let run = &mut material.runs[0];
-    run.rows.retain(|result| result.plan.name == "latency");
-    run.rows.iter_mut().for_each(|result| result.disturbed.clear());
+    run.results.retain(|result| result.scenario.name == "latency");
+    run.results.iter_mut().for_each(|result| result.disturbed.clear());
     let well = "✓ all targets that were measured are met";
     let tell =
         |material: &Material| summary(material, false).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(tell(&material).contains(well), "{}", tell(&material));
     assert!(ending(&material, false).lines().all(|line| line.chars().count() <= SUMMARY_WIDTH));
     let mut failed = material.clone();
-    failed.runs[0].rows[1].outcome = Outcome::Failed { reason: "no cluster".into() };
+    failed.runs[0].results[1].outcome = Outcome::Failed { reason: "no cluster".into() };
     let mut ended = material.clone();
     ended.runs[0].complete = false;
     let mut interrupted = material.clone();
-    interrupted.runs[0].rows[1].outcome = Outcome::Interrupted;
+    interrupted.runs[0].results[1].outcome = Outcome::Interrupted;
     for (material, expected) in [
         (failed, "✗ openraft failed: latency: no cluster"),
         (ended, "did not finish"),
@@ -104,13 +111,13 @@ fn summary_reports_no_success_after_a_failure() {
 #[test]
 fn summary_reports_missed_target_of_protocol_outside_family_table() {
     let mut material = samples::material();
-    let results = &mut material.runs[0].rows;
-    results.retain(|result| result.plan.name != "resources");
+    let results = &mut material.runs[0].results;
+    results.retain(|result| result.scenario.name != "resources");
     for result in results.iter_mut() {
         result.disturbed.clear();
         result.family = if result.protocol == "openraft" { "paxos" } else { "raft" }.into();
     }
-    let mut swim = results.iter().find(|result| result.plan.name == "latency").unwrap().clone();
+    let mut swim = results.iter().find(|result| result.scenario.name == "latency").unwrap().clone();
     swim.protocol = "swim".into();
     swim.family = "gossip".into();
     let success = swim.metrics.iter_mut().find(|metric| metric.key.name() == "success_ratio").unwrap();
@@ -121,7 +128,7 @@ fn summary_reports_missed_target_of_protocol_outside_family_table() {
     assert!(is_by_family(&material));
     let shown = summary(&material, false);
     assert!(shown.contains("✗ swim misses") && shown.contains("17 % success"), "{shown}");
-    material.runs[0].rows.last_mut().unwrap().disturbed = vec!["noise".into()];
+    material.runs[0].results.last_mut().unwrap().disturbed = vec!["noise".into()];
     let shown = summary(&material, false);
     assert!(shown.contains("? swim: this run can't tell") && !shown.contains('✓'), "{shown}");
 }
@@ -129,10 +136,10 @@ fn summary_reports_missed_target_of_protocol_outside_family_table() {
 #[test]
 fn two_rows_of_one_protocol_are_told_apart() {
     let mut material = samples::material();
-    let mut durable = material.runs[0].rows.iter().find(|one| one.protocol == "raft-rs").unwrap().clone();
-    durable.plan.storage = StorageConfig::Wal;
-    material.runs[0].rows.retain(|one| one.plan.name == durable.plan.name);
-    material.runs[0].rows.push(durable);
+    let mut durable = material.runs[0].results.iter().find(|one| one.protocol == "raft-rs").unwrap().clone();
+    durable.scenario.storage = StorageConfig::Wal;
+    material.runs[0].results.retain(|one| one.scenario.name == durable.scenario.name);
+    material.runs[0].results.push(durable);
     let reported = summary(&material, false);
     assert!(reported.contains("raft-rs [memory]") && reported.contains("raft-rs [wal]"), "{reported}");
 }
@@ -207,7 +214,7 @@ fn confirmed() -> Status {
 /// Returns the summary with raft-rs in this family and openraft in another.
 fn two_family_summary(family: &str, recommendations: Vec<Recommendation>) -> String {
     let mut material = samples::material();
-    for result in material.runs.iter_mut().flat_map(|run| &mut run.rows) {
+    for result in material.runs.iter_mut().flat_map(|run| &mut run.results) {
         result.family = if result.protocol == "openraft" { "paxos" } else { family }.into();
     }
     material.advice = Some(Advice { recommendations, ..Advice::default() });
@@ -248,7 +255,7 @@ fn prove_command_is_not_offered_for_gossip() {
 #[test]
 fn setting_of_the_driver_is_no_step_in_any_summary() {
     let mut one_scenario = samples::material();
-    one_scenario.runs[0].rows.retain(|row| row.plan.name == "latency");
+    one_scenario.runs[0].results.retain(|row| row.scenario.name == "latency");
     for (name, is_advised) in [("linger_us", false), ("batch_us", true)] {
         let recommendations = vec![setting(name, confirmed())];
         assert_eq!(two_family_summary("raft", recommendations.clone()).contains(name), is_advised);
@@ -284,10 +291,10 @@ fn step_fits_its_line_and_keeps_its_function() {
 #[test]
 fn a_run_of_one_question_ends_without_a_summary() {
     let mut material = with_fixed_work(|_| ());
-    material.runs[0].rows.extend(samples::rows().into_iter().filter(|row| row.protocol != "raft-rs"));
+    material.runs[0].results.extend(samples::rows().into_iter().filter(|row| row.protocol != "raft-rs"));
     for rows in material.scenarios() {
-        let run = Run { rows: rows.all.into_iter().cloned().collect(), ..samples::run() };
-        let tables = brief_tables(&run.rows);
+        let run = RunResults { results: rows.all.into_iter().cloned().collect(), ..samples::run() };
+        let tables = brief_tables(&run.results);
         let one = samples::material_from_results("one", run);
         let ending = ending(&one, false);
         assert!(!ending.contains("Summary"), "{ending}");

@@ -1,9 +1,8 @@
 //! Tests that a page begins with the chart that answers its scenario's question.
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::plan::Lifespan;
 use consensus_bench_data::results::{Interval, Metric};
-use consensus_bench_data::scenario::{PhaseKind, Ramp};
+use consensus_bench_data::scenario::{Lifespan, PhaseKind, Ramp};
 
 use super::*;
 use crate::report::charts::MOST_POINTS;
@@ -11,10 +10,10 @@ use crate::report::page::page;
 use crate::report::samples;
 
 /// Returns the stored run's rows of one scenario, each changed by `edit`.
-fn only(scenario: &str, edit: impl Fn(&mut Row)) -> Material {
+fn only(scenario: &str, edit: impl Fn(&mut ScenarioResult)) -> Material {
     let mut material = samples::material();
-    material.runs[0].rows.retain(|row| row.plan.name == scenario);
-    material.runs[0].rows.iter_mut().for_each(edit);
+    material.runs[0].results.retain(|row| row.scenario.name == scenario);
+    material.runs[0].results.iter_mut().for_each(edit);
     material
 }
 
@@ -64,8 +63,8 @@ fn a_card_begins_with_the_scenario_that_it_answers() {
 #[test]
 fn a_rising_load_has_its_response_time_against_the_rate() {
     let material = only("throughput", |row| {
-        row.plan.work = Work::Load;
-        row.plan.phases[0].ramp = Some(Ramp { increment_per_s: 1e3, interval_s: 0.1 });
+        row.scenario.work = Work::Load;
+        row.scenario.phases[0].ramp = Some(Ramp { increment_per_s: 1e3, interval_s: 0.1 });
         row.throughput = None;
         let step = row.phases[0].intervals[0];
         let at = |offered_per_s, p99_ns, succeeded| Interval {
@@ -117,7 +116,7 @@ fn scalability_begins_with_rate_and_response_time_by_size() {
         [&rate.x.label, &rate.y.unit, &time.x.label, &time.y.unit],
         ["replicas", "1/s", "replicas", "ns"]
     );
-    let cell = &material.runs[0].rows[0].scalability.as_ref().unwrap().cells[0];
+    let cell = &material.runs[0].results[0].scalability.as_ref().unwrap().cells[0];
     let point = &time.series[0].points[0];
     assert_eq!((point.x, point.y), (cell.replicas as f64, 1e9 * cell.clients as f64 / cell.throughput_per_s));
 }
@@ -150,7 +149,7 @@ fn a_protocol_with_other_cluster_sizes_is_on_the_chart_of_topologies() {
 #[test]
 fn groups_that_did_not_run_have_no_mark() {
     let material = only("scalability", |row| {
-        row.plan.work = Work::Groups { counts: vec![1, 100, 10_000] };
+        row.scenario.work = Work::Groups { counts: vec![1, 100, 10_000] };
         let at = |key: &Key, count| measured(&key.at(Part::Groups(count)), 5e3);
         row.metrics = [1, 100].map(|count| at(metric::BUSY_RESPONSE_NS_P50, count)).into();
         row.metrics.extend([100, 10_000].map(|count| at(metric::HEAP_BYTES_PER_GROUP, count)));
@@ -165,12 +164,12 @@ fn groups_that_did_not_run_have_no_mark() {
 #[test]
 fn a_single_value_is_exported_but_not_drawn() {
     let mut material = only("scalability", |row| {
-        row.plan.work = Work::LongLife(Lifespan::default());
+        row.scenario.work = Work::LongLife(Lifespan::default());
         row.scalability = None;
         row.metrics = vec![measured(metric::SETTLED_HEAP_BYTES, 1e6)];
     });
     assert_eq!(leading(&material)[0].id, ids::LIFE);
-    material.runs[0].rows.truncate(1);
+    material.runs[0].results.truncate(1);
     assert_eq!(Arrangement::of(&material, MOST_POINTS).cards, []);
     assert_eq!(cards(&material, MOST_POINTS).len(), 1);
 }

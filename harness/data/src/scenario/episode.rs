@@ -1,8 +1,8 @@
-//! Episodes: groups of a plan's events, with all defaults filled in. Each episode runs on its own cluster.
+//! Episodes: groups of a scenario's events, with all defaults filled in. Each episode runs on its own cluster.
 
 use std::ops::Range;
 
-use super::super::Procedure;
+use super::Procedure;
 use super::event::{Event, nanos};
 
 /// The name of a timeline's episode in tables and metrics.

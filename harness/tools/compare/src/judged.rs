@@ -1,4 +1,4 @@
-//! The released form of a comparison of stored results, which is also its JSON. Only the results of running both programs
+//! A comparison of stored results, in the form of its JSON. Only the results of running both programs
 //! interleaved decide its verdicts on timings; the stored numbers are there for reference.
 
 use consensus_bench_data::results::Class;
@@ -49,7 +49,7 @@ pub struct RanMetric {
     pub verdict: Verdict,
 }
 
-/// Returns the only side that has a metric, if a row's note says so. The released row has no field for that.
+/// Returns the only side that has a metric, if a row's note says so. The row has no field for that.
 pub(crate) fn only_side_in(note: &str) -> Option<&str> {
     note.strip_suffix(" has it")?.rsplit_once(": only the ").map(|(_, side)| side)
 }

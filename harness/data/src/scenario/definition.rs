@@ -1,11 +1,5 @@
-//! The plan of a measurement. Files, flags and released types are resolved into a plan once, and the code that runs the
-//! measurement reads only the plan.
-
-mod deployment;
-mod episode;
-mod event;
-mod named;
-mod work;
+//! The definition of a benchmark. Files and flags are resolved into a scenario once, and the code that measures reads nothing
+//! else.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -15,28 +9,20 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Arrivals, ExactPlan, Hooks, NetworkConfig, Phase, PhaseKind, Place, StorageConfig, Sweep, Target,
-    TimingConfig, TransportKind, USUAL_SEED,
+    Arrivals, Deployment, Episode, Event, ExactPlan, Hooks, NetworkConfig, Phase, PhaseKind, Place,
+    StorageConfig, Sweep, TIMELINE, Target, TimingConfig, TransportKind, USUAL_SEED, Work,
 };
 use crate::escape::read_printable;
 
-pub use deployment::{CardRate, Deployment};
-pub use episode::{Clock, Episode, EventLoad, TIMELINE};
-pub use event::{Event, EventKind, ExclusiveFault, SourceLine, all_links, nanos};
-pub use named::Named;
-pub use work::{Lifespan, Work, disk_faults, joining_events, member_changes};
-
 /// The definition of a benchmark: a cluster, its network, its load and the work that is done under that load.
 ///
-/// A plan is serialized as the `scenario` of a results file, which holds neither all of the work nor the last three
-/// fields. The module `stored` writes the rest beside it.
+/// A scenario that is serialized alone lacks its events and its last three fields. A results file keeps them beside its rows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, remote = "Self")]
 #[schemars(
-    rename = "Scenario",
     description = "The definition of a benchmark: a cluster, its network, its load and the kind of measurement."
 )]
-pub struct Plan {
+pub struct Scenario {
     /// Name, as given to `--scenario`.
     pub name: String,
     /// A description of the scenario's purpose.
@@ -106,10 +92,10 @@ pub struct Placement {
     pub generators: Option<u64>,
 }
 
-impl Plan {
-    /// Creates a plan with this name, default values and no phases.
-    pub fn named(name: &str) -> Plan {
-        Plan {
+impl Scenario {
+    /// Creates a scenario with this name, default values and no phases.
+    pub fn named(name: &str) -> Scenario {
+        Scenario {
             name: name.into(),
             about: String::new(),
             replicas: default_replicas(),
@@ -161,16 +147,16 @@ impl Plan {
         self.measured_phases().all(is_constant).then_some(rate_per_s)
     }
 
-    /// Returns a plan named `name` with the same cluster and no load.
-    pub fn cluster(&self, name: &str) -> Plan {
-        Plan {
+    /// Returns a scenario named `name` with the same cluster and no load.
+    pub fn cluster(&self, name: &str) -> Scenario {
+        Scenario {
             replicas: self.replicas,
             payload_bytes: self.payload_bytes,
             network: self.network.clone(),
             storage: self.storage,
             timing: self.timing,
             placement: self.placement.clone(),
-            ..Plan::named(name)
+            ..Scenario::named(name)
         }
     }
 
@@ -220,7 +206,7 @@ impl Plan {
         if self.work.is_virtual() { "virtual" } else { self.network.kind.name() }
     }
 
-    /// Returns whether several protocols can be interleaved under this plan.
+    /// Returns whether several protocols can be interleaved under this scenario.
     pub fn can_take_turns(&self) -> bool {
         matches!(self.work, Work::Load | Work::Latency)
             && !self.phases.iter().any(|phase| matches!(phase.kind, PhaseKind::Stress | PhaseKind::Recovery))

@@ -8,9 +8,9 @@ use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::super::measure::{DEFAULT_EXTRA_DELAY_MS, DEFAULT_LOSS};
-use super::super::{DiskTrouble, FaultKind, FaultTarget, Procedure};
+use super::measure::{DEFAULT_EXTRA_DELAY_MS, DEFAULT_LOSS};
 use super::named::{Named, two_ends};
+use super::{DiskTrouble, FaultKind, FaultTarget, Procedure};
 
 /// The default size of the state of a replica that joins or returns.
 const DEFAULT_STATE_MB: u64 = 10;

@@ -1,4 +1,4 @@
-//! The released form of a proof, which is also its JSON.
+//! The JSON form of a proof.
 
 use consensus_bench_data::results::Machine;
 use serde::Serialize;
@@ -6,12 +6,12 @@ use serde::Serialize;
 use super::conformance::Conformance;
 use super::library::Library;
 use super::verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
-use crate::released::TierReport;
 use crate::report::SideDescription;
+use consensus_bench_judge::json::TierReport;
 
 /// The results for a change to one protocol. A missing result was not checked, because an earlier check had decided.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ReleasedProof {
+pub struct ProofJson {
     /// [`PROOF_SCHEMA_VERSION`] of the writer.
     pub schema_version: u32,
     /// The verdict.
@@ -48,33 +48,10 @@ pub struct ReleasedProof {
     pub reproduce: Vec<String>,
 }
 
-impl From<&Proof> for ReleasedProof {
-    fn from(proof: &Proof) -> ReleasedProof {
-        ReleasedProof {
+impl From<&Proof> for ProofJson {
+    fn from(proof: &Proof) -> ProofJson {
+        ProofJson {
             schema_version: PROOF_SCHEMA_VERSION,
-            verdict: proof.verdict,
-            protocol: proof.protocol.clone(),
-            implementation: proof.implementation.clone(),
-            base: proof.base.clone(),
-            head: proof.head.clone(),
-            libraries: proof.libraries.clone(),
-            machine: proof.machine.clone(),
-            same_program: proof.same_program,
-            counts: proof.counts.as_ref().map(Into::into),
-            conformance: proof.conformance.clone(),
-            safety: proof.safety.as_ref().map(Into::into),
-            schedules: proof.schedules,
-            byzantine_schedules: proof.byzantine_schedules,
-            speed: proof.speed.as_ref().map(Into::into),
-            notes: proof.notes.clone(),
-            reproduce: proof.reproduce.clone(),
-        }
-    }
-}
-
-impl From<&ReleasedProof> for Proof {
-    fn from(proof: &ReleasedProof) -> Proof {
-        Proof {
             verdict: proof.verdict,
             protocol: proof.protocol.clone(),
             implementation: proof.implementation.clone(),

@@ -1,13 +1,13 @@
-//! Keeps policies and programs working that rely on the scenarios which the default policy of earlier releases counted.
+//! Adds the built-in scenarios that a policy relies on without listing them. A rule for them would otherwise guard nothing.
 
 use consensus_bench_data::metric::{self, Key, Quantity};
 use consensus_bench_run::workloads::{COUNTS, PATHS};
 
-use super::{ExactPolicy, PATHS_NAME, Policy, PolicyRule, matches_pattern};
+use super::{Policy, PolicyRule, matches_pattern};
 use crate::benchmark::split_row;
 use crate::report::Tier;
 
-const FORMER_SCENARIOS: [&str; 10] = [
+const COUNTABLE: [&str; 10] = [
     "cost",
     "wan",
     "virtual_jitter",
@@ -19,7 +19,7 @@ const FORMER_SCENARIOS: [&str; 10] = [
     "virtual_joining",
     "virtual_absence",
 ];
-const FORMER_SEEDED_SCENARIO: &str = "wan";
+const SEEDED_SCENARIO: &str = "wan";
 /// The metrics that a pattern is more likely meant for than for the counts of a scenario.
 const OF_OTHER_TIERS: [&Key; 9] = [
     metric::INSTRUCTIONS_PER_COMMIT,
@@ -33,15 +33,15 @@ const OF_OTHER_TIERS: [&Key; 9] = [
     metric::SETTLED_HEAP_BYTES,
 ];
 
-/// Adds the former scenarios without which a rule or the file's seeds would have no effect. `states` returns whether the
+/// Adds the scenarios without which a rule or the file's seeds would have no effect. `states` returns whether the
 /// file's table `[exact]` has a key.
-pub(super) fn restore_scenarios(policy: &mut Policy, states: impl Fn(&str) -> bool) {
+pub(super) fn add_to(policy: &mut Policy, states: impl Fn(&str) -> bool) {
     let is_needed = |name: &&str| policy.rules.iter().any(|rule| needs(rule, name));
     if !states("scenarios") {
-        policy.exact.scenarios.extend(FORMER_SCENARIOS.into_iter().filter(is_needed).map(String::from));
+        policy.exact.scenarios.extend(COUNTABLE.into_iter().filter(is_needed).map(String::from));
     }
     if states("seeds") && !states("seeded_scenarios") {
-        policy.exact.seeded_scenarios.push(FORMER_SEEDED_SCENARIO.into());
+        policy.exact.seeded_scenarios.push(SEEDED_SCENARIO.into());
     }
 }
 
@@ -57,22 +57,12 @@ fn needs(rule: &PolicyRule, scenario: &str) -> bool {
     is_of_counts && !is_of_workloads && matches_pattern(split_row(&rule.scenario).0, scenario)
 }
 
-/// Returns the policy with the former scenarios if it has only workloads, which released types can't hold.
-pub fn with_former_scenarios(policy: &ExactPolicy) -> ExactPolicy {
-    let mut policy = policy.clone();
-    if policy.scenarios == [PATHS_NAME] && policy.seeded_scenarios.is_empty() {
-        policy.scenarios = FORMER_SCENARIOS.map(String::from).into();
-        policy.seeded_scenarios.push(FORMER_SEEDED_SCENARIO.into());
-    }
-    policy
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_for_a_former_scenario_keeps_that_scenario() {
+    fn a_rule_for_a_built_in_scenario_has_it_counted() {
         let counted = |rule: &str| {
             let text = format!("[[rule]]\ntolerance = 0.1\n{rule}");
             Policy::parse("p".as_ref(), &text).unwrap().exact.scenarios

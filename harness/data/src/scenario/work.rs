@@ -1,11 +1,11 @@
-//! The kinds of work that a plan does.
+//! The kinds of work that a scenario does.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::super::{DiskTrouble, ExactPlan, FaultTarget, KneeSearch, Procedure, Sweep};
 use super::episode::{Clock, EventLoad};
 use super::event::{Event, EventKind};
+use super::{DiskTrouble, ExactPlan, FaultTarget, KneeSearch, Procedure, Sweep};
 
 /// The maximum number of events that the description of a timeline lists.
 const MAX_DESCRIBED_EVENTS: usize = 6;
@@ -33,9 +33,9 @@ pub enum Work {
     },
     /// One cluster commits for long enough to compact, grow and expire its data.
     LongLife(Lifespan),
-    /// One cluster commits a fixed number of commands in a closed loop of the plan's clients.
+    /// One cluster commits a fixed number of commands in a closed loop of the scenario's clients.
     FixedWork(Lifespan),
-    /// The script of the workload that has the plan's name runs in virtual time.
+    /// The script of the workload that has the scenario's name runs in virtual time.
     Path,
     /// Events happen under a constant load, on either clock.
     Events {

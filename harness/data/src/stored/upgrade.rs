@@ -1,0 +1,72 @@
+//! Brings results up to date as they are read, so that no tool has to know which version wrote them. A value that a run never
+//! measured stays absent.
+
+use super::episodes::reconstruct_work;
+use super::failure::served_nothing;
+use crate::analysis::rankings_of;
+use crate::results::{Ranking, RunResults, ScenarioResult};
+use crate::scenario::Place;
+use crate::scenario::place::PLACE_SEPARATOR;
+
+impl ScenarioResult {
+    /// Infers the place, the work and the kind of failure, which a stored row does not state.
+    #[doc(hidden)]
+    pub fn upgraded(mut self) -> ScenarioResult {
+        self.scenario.placement.place = place_in_name(&self.protocol);
+        self.served_nothing = served_nothing(&self.outcome);
+        self.scenario.work = reconstruct_work(&self);
+        self
+    }
+}
+
+impl RunResults {
+    /// Ranks the rows again if the file ranks a disturbed time.
+    pub(super) fn upgraded(mut self) -> RunResults {
+        if let Some(analysis) = &mut self.analysis
+            && self.results.iter().any(|row| analysis.rankings.iter().any(|one| ranks_disturbed(one, row)))
+        {
+            analysis.rankings = rankings_of(&self.results);
+        }
+        self
+    }
+}
+
+fn ranks_disturbed(ranking: &Ranking, row: &ScenarioResult) -> bool {
+    !row.disturbed.is_empty()
+        && ranking.scenario == row.scenario.name
+        && row.metric(&ranking.metric).is_some_and(|metric| row.is_disturbed_in(metric))
+        && ranking.places.iter().any(|place| place.protocol == row.row_name())
+}
+
+/// Returns the place in a protocol's name, or `None` if its replicas are threads of one process.
+fn place_in_name(protocol: &str) -> Option<Place> {
+    let (_, place) = protocol.rsplit_once(PLACE_SEPARATOR)?;
+    Place::ALL.into_iter().find(|known| known.name() == place)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::analysis_of;
+    use crate::files::sample_run;
+
+    #[test]
+    fn a_disturbed_time_loses_its_stored_rank() {
+        let mut run = sample_run();
+        let named = |name: &str| ScenarioResult {
+            protocol: name.into(),
+            disturbed: Vec::new(),
+            ..run.results[0].clone()
+        };
+        run.results = ["a", "b", "c"].map(named).into();
+        run.analysis = Some(analysis_of(&run.results));
+        let ranked_times = |run: &RunResults| {
+            let read: RunResults = serde_json::from_str(&serde_json::to_string(run).unwrap()).unwrap();
+            let rankings = read.analysis.unwrap().rankings;
+            rankings.into_iter().find(|one| one.metric == "response_ns_p50").unwrap().places.len()
+        };
+        assert_eq!(ranked_times(&run), 3);
+        run.results[0].disturbed.push("threads waited for a core".into());
+        assert_eq!(ranked_times(&run), 2);
+    }
+}
