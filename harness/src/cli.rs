@@ -209,6 +209,11 @@ enum Subcommands {
 }
 
 /// Runs the command line of a suite of protocols.
+///
+/// ```no_run
+/// # let suite = consensus_bench::suite::Suite::default();
+/// let code = consensus_bench::cli::main(&suite);
+/// ```
 pub fn main(suite: &Suite) -> ExitCode {
     if std::env::var_os(child::VARIABLE).is_some() {
         return match manifests::extend_suite(suite) {
@@ -231,6 +236,17 @@ pub fn main(suite: &Suite) -> ExitCode {
 ///
 /// `suite` receives the flags of the program and of each subcommand in the order in which they were typed. In a child
 /// process of a run it receives no flags. An error from `suite` is reported as a usage error.
+///
+/// ```no_run
+/// #[derive(clap::Args)]
+/// struct Flags {
+///     #[arg(long)]
+///     with_tls: bool,
+/// }
+/// # fn suite(_: bool) -> consensus_bench::suite::Suite { Default::default() }
+///
+/// let code = consensus_bench::cli::main_with_flags(|flags: Vec<Flags>| Ok(suite(flags.iter().any(|one| one.with_tls))));
+/// ```
 pub fn main_with_flags<Flags: clap::Args>(
     suite: impl FnOnce(Vec<Flags>) -> Result<Suite, String>,
 ) -> ExitCode {

@@ -158,7 +158,7 @@ impl ClusterOverrides {
     }
 
     /// Formats these flags for use in another command line.
-    pub fn flags(&self) -> String {
+    pub(crate) fn flags(&self) -> String {
         flag("network", self.network.map(|kind| kind.name()))
             + &flag("delay", self.delay.map(values::typed_time))
             + &flag("base-port", self.base_port)

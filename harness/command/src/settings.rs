@@ -23,7 +23,7 @@ struct SettingsFile {
 }
 
 /// The most combinations that lists in `--set` may give. All rows of a scenario in real time have their clusters at once.
-pub const MOST_COMBINATIONS: usize = 32;
+pub(crate) const MOST_COMBINATIONS: usize = 32;
 
 /// Parses the values of `--set` for a command that takes one value of each setting.
 pub fn parse(settings: &[String]) -> Result<SettingValues, Failure> {

@@ -20,23 +20,6 @@ pub fn named(name: &str) -> Result<Behaviour, UnknownBehaviour> {
     })
 }
 
-/// Serializes behaviours by name, for use with `#[serde(with = "…")]`.
-pub mod as_name {
-    use protocol_core::Behaviour;
-    use serde::de::Error;
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    /// Writes the name.
-    pub fn serialize<S: Serializer>(behaviour: &Behaviour, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(behaviour.name())
-    }
-
-    /// Reads a name.
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Behaviour, D::Error> {
-        super::named(&String::deserialize(deserializer)?).map_err(Error::custom)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

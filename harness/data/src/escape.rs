@@ -14,12 +14,12 @@ pub fn printable(text: &str) -> String {
 }
 
 /// Deserializes a string and makes it printable. It is used for descriptions, which many tables and pages show.
-pub fn read_printable<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+pub(crate) fn read_printable<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     String::deserialize(deserializer).map(|text| printable(&text))
 }
 
 /// Returns whether `c` is a control character, a line break, a change of writing direction, or a Unicode noncharacter.
-pub fn is_unseen(c: char) -> bool {
+pub(crate) fn is_unseen(c: char) -> bool {
     let is_direction =
         matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     let is_break = matches!(c, '\u{2028}' | '\u{2029}');

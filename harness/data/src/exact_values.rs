@@ -102,7 +102,6 @@ impl ExactValues {
     }
 
     /// Adds task digests by row. Digests of rows without values are dropped.
-    #[doc(hidden)]
     pub fn with_tasks(mut self, tasks: impl IntoIterator<Item = (String, String)>) -> Self {
         self.tasks.extend(tasks);
         self.tasks.retain(|row, _| self.rows.contains_key(row));
@@ -112,7 +111,6 @@ impl ExactValues {
     }
 
     /// Returns the digest of a row's task, or `None` for built-in scenarios and in older files.
-    #[doc(hidden)]
     pub fn task(&self, row: &str) -> Option<&str> {
         self.tasks.get(row).map(String::as_str)
     }

@@ -91,7 +91,7 @@ pub fn write_results(path: &Path, run: &RunResults) -> Result<(), FileError> {
 }
 
 /// Writes anything that is serialized as a results file, with the checks of [`write_results`].
-pub fn write_readable_results(path: &Path, results: &impl Serialize) -> Result<(), FileError> {
+pub(crate) fn write_readable_results(path: &Path, results: &impl Serialize) -> Result<(), FileError> {
     let refused = |reason| FileError::NotReadableBack { path: path.into(), reason };
     let mut bytes = serde_json::to_vec_pretty(results).map_err(|error| refused(error.to_string()))?;
     bytes.push(b'\n');
@@ -112,7 +112,7 @@ pub struct Document {
 }
 
 /// A run's `results.json`.
-pub const RESULTS_DOCUMENT: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
+pub(crate) const RESULTS_DOCUMENT: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
 /// The file that the command `receipt` writes.
 pub const RECEIPT: Document = Document { what: "receipt", version: 2 };
 
@@ -240,7 +240,6 @@ pub fn parse_results(path: &Path, text: &[u8]) -> Result<RunResults, FileError> 
 }
 
 /// The stored run that tests start from, and that later versions must still read.
-#[doc(hidden)]
 pub const SAMPLE: &[u8] = include_bytes!("../results-v1.json");
 
 /// Returns the run in [`SAMPLE`], for tests.

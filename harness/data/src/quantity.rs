@@ -2,7 +2,7 @@
 //! unit.
 
 use consensus_bench_load::quantity::format_bounds_with;
-pub use consensus_bench_load::quantity::{NOTHING, change, count, counted, in_unit, interval, share, spread};
+pub use consensus_bench_load::quantity::{NOTHING, change, count, counted, in_unit, interval, share};
 
 use crate::results::key::Key;
 

@@ -41,7 +41,8 @@ pub use conduct::{ClusterConduct, ReplicaConduct};
 pub use exact::Places;
 pub use exact::{ExactCell, ExactResult, GrowthFit};
 pub use faults::{FaultCycle, FaultResult, FaultTimeline};
-pub use headline::{OUTSIDE_STALLS, guarantee_in_words, left_out, may_leave_out, outside_or_all};
+pub(crate) use headline::OUTSIDE_STALLS;
+pub use headline::{guarantee_in_words, left_out, may_leave_out, outside_or_all};
 pub use knob::Knob;
 pub use limit::{FULL_SHARE, RateLimit};
 pub use number::{CommitRates, FEWEST_BEYOND, FOLLOWS_MARK, Number, NumberKind, Qualified};
@@ -59,8 +60,7 @@ pub use throughput::{CurvePoint, Knee, KneeLimit, ThroughputSummary};
 pub use topic::{Topic, groups_in};
 pub use trial::{Goal, Sample, SettingValues};
 pub use verdict::{
-    Verdict, Writes, allows_loss, excludes_power_failures, is_only_loss, may_lose_writes,
-    reason_not_to_compare, verdict_of,
+    Verdict, Writes, allows_loss, excludes_power_failures, is_only_loss, reason_not_to_compare, verdict_of,
 };
 
 use crate::metric::{Key, Quantity};

@@ -138,7 +138,7 @@ impl ScenarioResult {
 
 impl Task {
     /// Returns the first key that differs in `other` with its own value, as in `replicas = 4`.
-    pub fn describe_beside(&self, other: &Task) -> Option<String> {
+    pub(crate) fn describe_beside(&self, other: &Task) -> Option<String> {
         let parts = |task: &Task| {
             [
                 task.scenario.clone(),

@@ -14,7 +14,7 @@ pub use crate::report::{split_row, without_read_mode};
 /// The name of the closed loop in memory, which every kind of protocol has.
 pub const COMMIT: &str = BLOCK_SCENARIO;
 /// The name of the closed loop with a log.
-pub const WITH_LOG: &str = "with_log";
+pub(crate) const WITH_LOG: &str = "with_log";
 /// The name of the long life.
 pub const LONG_LIFE: &str = "long_life";
 /// The name that stands for all paths.
@@ -167,7 +167,7 @@ impl Benchmark {
     }
 
     /// Returns the workload, if the benchmark is one.
-    pub fn workload(&self) -> Option<&Workload> {
+    pub(crate) fn workload(&self) -> Option<&Workload> {
         if let Benchmark::Workload(workload) = self { Some(workload) } else { None }
     }
 }

@@ -20,7 +20,7 @@ type Failure = (u64, WorkloadOutcome);
 
 impl SeededRow<'_> {
     /// Returns the finding for a row whose judgement ended early. It blocks only if the change has caused the failure.
-    pub fn failure(&self, error: CountError) -> Finding {
+    pub(crate) fn failure(&self, error: CountError) -> Finding {
         let found = match error {
             CountError::Side(error) => Err(error),
             CountError::Seed { side: BASE, seed, outcome } => self.after_failure_of_base(&(seed, outcome)),

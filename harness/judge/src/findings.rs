@@ -201,7 +201,12 @@ pub fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy) -> Ti
 }
 
 /// Returns the finding for a comparison that did not finish. It blocks if the head caused the failure.
-pub fn unfinished_finding(tier: Tier, row: &str, failure: &ComparisonError, policy: &Policy) -> Finding {
+pub(crate) fn unfinished_finding(
+    tier: Tier,
+    row: &str,
+    failure: &ComparisonError,
+    policy: &Policy,
+) -> Finding {
     let verdict = match failure {
         ComparisonError::Head(SideFailure::Unsafe, _) => FindingVerdict::Unsafe,
         ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _) => FindingVerdict::Missing,

@@ -13,7 +13,7 @@ use crate::report::{
 };
 
 /// Version of the schema of [`GateReport`].
-pub const GATE_SCHEMA_VERSION: u32 = 1;
+pub(crate) const GATE_SCHEMA_VERSION: u32 = 1;
 
 const REPORT: Document = Document { what: "report of a gate", version: GATE_SCHEMA_VERSION };
 

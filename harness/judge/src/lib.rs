@@ -31,9 +31,7 @@ pub use blocks::why_not_judged;
 pub use causes::Regression;
 pub use comparison::compare;
 pub use edits::{EditedFile, EditedFunction, KnownChange};
-pub use findings::{
-    Findings, describe_unsupported, removal_finding, row_finding, status_after_skipping, unfinished_finding,
-};
+pub use findings::{Findings, describe_unsupported, removal_finding, row_finding, status_after_skipping};
 pub use instructions::{UNKNOWN_INSTRUCTIONS, note_without_valgrind};
 pub use observer::{CountedRuns, Division, Observer, Profiler};
 pub use pairing::{CompareOptions, Host, OTHER_HARNESS, Pairing, RuleOverrides, harnesses_differ};

@@ -178,7 +178,7 @@ impl Pairing {
     }
 
     /// Returns the sides for counting.
-    pub fn counted_sides(&self) -> [CountedSide<'_>; 2] {
+    pub(crate) fn counted_sides(&self) -> [CountedSide<'_>; 2] {
         let head = self.head_here.as_ref().map_or(CountedSide::Program(&self.sides[HEAD]), CountedSide::Here);
         [CountedSide::Program(&self.sides[BASE]), head]
     }

@@ -455,7 +455,7 @@ impl Policy {
     }
 
     /// Returns whether any metric of a row can block a change.
-    pub fn row_may_block(&self, tier: Tier, row: &str) -> bool {
+    pub(crate) fn row_may_block(&self, tier: Tier, row: &str) -> bool {
         let named = self.rules.iter().map(|rule| rule.metric.as_str());
         named.chain([""]).any(|metric| self.ruling(tier, row, metric).effect == VerdictEffect::Block)
     }

@@ -14,10 +14,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use decision::{Demands, GateVerdict, Objection, Scope, exit_code, gate_verdict, with_verdict_required};
+pub(crate) use finding::ROW_IS_GONE;
 pub use finding::{
-    Excuse, Explanation, FailingSchedule, Finding, Harm, LibraryChange, PROTOCOL_IS_GONE, ROW_IS_GONE,
-    SAME_PROGRAM_ROW, Topic, UNJUDGED_ROW, VerdictEffect, as_known, same_program_finding, size_of_change,
-    worsening_of,
+    Excuse, Explanation, FailingSchedule, Finding, Harm, LibraryChange, PROTOCOL_IS_GONE, SAME_PROGRAM_ROW,
+    Topic, UNJUDGED_ROW, VerdictEffect, as_known, same_program_finding, size_of_change, worsening_of,
 };
 pub use row_name::{RowName, split_row, without_read_mode};
 pub use tier::{Tier, TierReport, TierStatus, add_part, empty_report, mark_not_run_if_empty, without_passed};

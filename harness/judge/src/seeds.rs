@@ -17,7 +17,7 @@ use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, ad
 const NO_SEEDS_NOTE: &str = "A side has no seeds, because it can't be run again. Only changes of counts that are far beyond the other side's variation are confirmed.";
 
 /// One row of two sides.
-pub struct SeededRow<'a> {
+pub(crate) struct SeededRow<'a> {
     /// The tier whose rules apply.
     pub tier: Tier,
     /// The name of the row.
@@ -60,7 +60,7 @@ pub const NO_ALLOCATOR: &str = "allocations and the held heap are not judged, be
 
 impl<'a> SeededRow<'a> {
     /// Creates the row of a surveyed workload.
-    pub fn of_workload(
+    pub(crate) fn of_workload(
         tier: Tier,
         protocol: &str,
         sides: [CountedSide<'a>; 2],
@@ -92,7 +92,7 @@ impl<'a> SeededRow<'a> {
     }
 
     /// Returns the effect of a finding on a metric.
-    pub fn effect_of(&self, metric: &str) -> VerdictEffect {
+    pub(crate) fn effect_of(&self, metric: &str) -> VerdictEffect {
         self.policy.ruling(self.tier, &self.name, metric).effect
     }
 
@@ -126,13 +126,13 @@ impl<'a> SeededRow<'a> {
     }
 
     /// Runs a side at full speed, with all checks.
-    pub fn run(&self, side: usize, seeds: &[u64]) -> Result<Vec<WorkloadOutcome>, ComparisonError> {
+    pub(crate) fn run(&self, side: usize, seeds: &[u64]) -> Result<Vec<WorkloadOutcome>, ComparisonError> {
         let outcomes = self.sides[side].map_or(Ok(Vec::new()), |one| one.count(self.counted, seeds));
         outcomes.map_err(|error| ComparisonError::of_side(side, error))
     }
 
     /// Runs the judge, and returns its results as a part of the tier's report.
-    pub fn judge(&self, comparison: &CountComparison<'_>) -> TierReport {
+    pub(crate) fn judge(&self, comparison: &CountComparison<'_>) -> TierReport {
         let (counts, error) = comparison.judge();
         let judged = if error.is_some() { counts.len() } else { comparison.rules.len() };
         let findings = counts.into_iter().map(|count| self.finding(comparison.rules[&count.metric], count));

@@ -23,7 +23,7 @@ const MIN_EFFECT: f64 = 0.01;
 
 /// A protocol under its other settings.
 #[derive(Clone, Default)]
-pub struct Variants {
+pub(crate) struct Variants {
     /// A pairing for each setting, with the workloads in which that setting matters most.
     pub(crate) pairings: Vec<Pairing>,
     /// A note on each setting that can't be compared.

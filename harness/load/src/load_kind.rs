@@ -1,5 +1,4 @@
-//! The two ways in which clients send requests. Equivalent released types and file formats convert to and from
-//! `LoadKind`.
+//! The two ways in which clients send requests.
 
 /// The way in which clients send their requests.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -28,7 +28,7 @@ impl Pacer {
     }
 
     /// Returns a pacer with the same epoch for the calling thread, and minimises that thread's timer slack.
-    pub fn on_this_thread(&self) -> Self {
+    pub(crate) fn on_this_thread(&self) -> Self {
         minimise_timer_slack();
         self.clone()
     }

@@ -84,7 +84,7 @@ impl Phase {
     }
 
     /// Returns the number of intervals of the ramp, each of which has one rate. It is 1 without a ramp.
-    pub fn ramp_intervals(&self) -> f64 {
+    pub(crate) fn ramp_intervals(&self) -> f64 {
         self.ramp.map_or(1.0, |ramp| (self.duration_s / ramp.interval_s).round().max(1.0))
     }
 

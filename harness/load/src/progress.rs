@@ -9,7 +9,6 @@ mod steps;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use protocol_core::notices::Stream;
 use protocol_core::{ReplicaId, locked};
 use serde::{Deserialize, Serialize};
 
@@ -125,7 +124,7 @@ impl Progress {
     }
 
     /// Records the current leader.
-    pub fn led_by(&self, leader: Option<ReplicaId>) {
+    pub(crate) fn led_by(&self, leader: Option<ReplicaId>) {
         self.state().seen.leader = leader;
     }
 
@@ -169,21 +168,6 @@ pub enum Verbosity {
     Quiet,
 }
 
-/// The progress line of one measurement. It is cleared when dropped.
-#[derive(Debug)]
-pub struct ProgressLine {
-    _line: StepLine,
-    _listed: ListingGuard,
-}
-
-impl ProgressLine {
-    /// Shows the progress of `id` on standard error.
-    pub fn show(id: &str, progress: &Progress, verbosity: Verbosity) -> ProgressLine {
-        let _line = Steps::unknown(verbosity).show(id, progress.clone(), Stream::Errors.is_terminal());
-        ProgressLine { _line, _listed: progress.listed_as(id) }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -204,10 +188,10 @@ mod tests {
         progress.of_load().phase("steady", Duration::from_secs(1));
         progress.led_by(Some(ReplicaId(2)));
         assert_eq!(progress.text(), "leader killed");
-        let line = ProgressLine::show("low_load/raft-rs", &progress, Verbosity::Quiet);
+        let listed = progress.listed_as("low_load/raft-rs");
         let seen = || now().into_iter().find(|(id, _)| id == "low_load/raft-rs").map(|(_, seen)| seen);
         assert_eq!(seen().map(|seen| (seen.succeeded, seen.leader)), Some((50, Some(ReplicaId(2)))));
-        drop(line);
+        drop(listed);
         assert_eq!(seen(), None);
     }
 }

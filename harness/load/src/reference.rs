@@ -42,7 +42,7 @@ pub const SILENCE_PERIOD: Tunable = Tunable::logarithmic("silence_period_ms", (0
 pub const PAUSE: Tunable = Tunable::logarithmic("pause_ms", (0.0, 5_000.0), 0.0)
     .about("CPU time that the leader spends once in every 100,000 commands, in real or virtual time");
 /// The number of commands between two pauses.
-pub const PAUSE_EVERY: u64 = 100_000;
+pub(crate) const PAUSE_EVERY: u64 = 100_000;
 /// The growth of the CPU time per command with age.
 pub const AGEING: Tunable = Tunable::linear("ageing_percent", (0.0, 10_000.0), 0.0)
     .about("growth of work_us after 200,000 commands; unless it is 0, the work is done in virtual time too");

@@ -177,7 +177,7 @@ impl SamplingPlan {
     }
 
     /// Returns whether no further round may begin.
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.until.is_some_and(|until| Instant::now() >= until)
     }
 

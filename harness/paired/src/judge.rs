@@ -167,12 +167,6 @@ fn detectable(logs: &[f64]) -> f64 {
     (student(Z_SIGNIFICANT) + student(Z_POWER)) * standard_error
 }
 
-/// Returns whether the screening blocks call for fresh ones: they suggest a change, or can't exclude one beyond the
-/// tolerance.
-pub fn suspicious(shift: &Shift, rules: &Rules) -> bool {
-    suggests_change(shift, rules) || worsening(shift, rules.better).upper > rules.tolerance
-}
-
 /// Returns whether the screening blocks suggest a change. Only fresh blocks can tell whether it is due to chance.
 pub(super) fn suggests_change(shift: &Shift, rules: &Rules) -> bool {
     shift.p <= SUSPICIOUS_P && shift.relative.abs() > rules.tolerance / 2.0
@@ -259,8 +253,8 @@ mod tests {
         assert_eq!(of(0.1), FindingVerdict::Inconclusive);
         assert_eq!(of(-0.1), FindingVerdict::Passed);
         let shift = |by| shift_of(&pairs(10, by, 0.01, 3), 1).unwrap();
-        assert!(suspicious(&shift(0.1), &RULES) && suspicious(&shift(-0.1), &RULES));
-        assert!(!suspicious(&shift(0.0), &RULES));
+        assert!(suggests_change(&shift(0.1), &RULES) && suggests_change(&shift(-0.1), &RULES));
+        assert!(!suggests_change(&shift(0.0), &RULES));
     }
 
     #[test]

@@ -31,16 +31,14 @@ pub mod workloads;
 
 pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, NamedBlocks, PAIRED_METRICS, pairs_of};
 pub use comparison::{BASE, ComparisonLoad, HEAD, PairedComparison, SamplingPlan, SamplingPolicy, SideSetup};
-pub use consensus_bench_load::load::burn_ns;
+pub(crate) use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
 pub use decision::{PairedResult, RoundReadings, decide_fresh, replay};
 pub use duet::{on_all_cores, run_concurrently};
 pub use error::{ComparisonError, PairError, SideFailure};
 pub use judge::{
     DecidingStage, FindingVerdict, Judgement, LogShift, MIN_PAIRS, Rules, Shift, is_change, judge, shift_of,
-    suspicious,
 };
 pub use quantity::BlockQuantity;
 pub use row_block::{Readings, WARM_UP_SHARE, measure_row_block, open_loop};
 pub use runner::{ROW_BLOCK_TIMEOUT, record_rounds, run_comparisons};
-pub use verdicts::{BenchmarkPairs, judge_all};

@@ -53,7 +53,7 @@ impl BlockQuantity {
     pub const AGED_CPU: BlockQuantity =
         BlockQuantity { tolerance: 0.15, ..BlockQuantity::lower_is_better(metric::AGED_NS_PER_COMMIT, "ns") };
     /// The heap late in a long life.
-    pub const SETTLED_HEAP: BlockQuantity = BlockQuantity {
+    pub(crate) const SETTLED_HEAP: BlockQuantity = BlockQuantity {
         tolerance: 0.02,
         ..BlockQuantity::lower_is_better(metric::SETTLED_HEAP_BYTES, "bytes")
     };

@@ -6,7 +6,7 @@ use crate::block::Block;
 use crate::judge::{DecidingStage, Judgement, Rules, Shift, judge, shift_of};
 
 /// The pairs of a benchmark, and the rules for judging them.
-pub struct BenchmarkPairs {
+pub(crate) struct BenchmarkPairs {
     /// A metric of the base and of another side, round by round.
     pub(crate) pairs: Vec<(f64, f64)>,
     pub(crate) rules: Rules,
@@ -21,7 +21,7 @@ pub(super) fn has_low_run_delay<'a>(blocks: impl Iterator<Item = &'a Block>, run
 
 /// Returns the verdict on each benchmark, or `None` for one without enough pairs. The p-values of the confirmation
 /// stage are adjusted for multiple comparisons (Holm's correction).
-pub fn judge_all(all: &[BenchmarkPairs], seed: u64) -> Vec<Option<Judgement>> {
+pub(crate) fn judge_all(all: &[BenchmarkPairs], seed: u64) -> Vec<Option<Judgement>> {
     let shifts: Vec<Option<Shift>> = all.iter().map(|one| shift_of(&one.pairs, seed)).collect();
     let p_of_suspects: Vec<f64> = all
         .iter()

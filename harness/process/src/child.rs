@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use consensus_bench_load::interrupt;
 use consensus_bench_owned::Temporary;
-pub use protocol_live::{Capture, die_with_parent_in_foreground};
+pub use protocol_live::die_with_parent_in_foreground;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! The queries and the state with which the event runner and `explore` control a cluster. Programs cannot use them.
+//! The queries and the state with which the event runner and `explore` control a cluster.
 
 use std::time::Duration;
 

@@ -25,7 +25,7 @@ pub const TAGS: [&str; 3] = ["response", "service", "queue_delay"];
 pub const MACHINE_TAG: &str = "machine";
 
 /// Returns the tag of one generator's response times, for loads with several generators.
-pub fn tag_of(generator: &str) -> String {
+pub(crate) fn tag_of(generator: &str) -> String {
     format!("{}{OF}{generator}", TAGS[0])
 }
 
@@ -103,11 +103,6 @@ pub fn read_encoded(row: &ScenarioResult, folder: &Path, tag: &str) -> Result<Op
     let encoded = V2DeflateSerializer::new().serialize(&histogram, &mut bytes);
     encoded.map_err(|error| LogError::Encoding { path: folder.into(), reason: error.to_string() })?;
     Ok(Some(STANDARD.encode(bytes)))
-}
-
-/// Writes one phase atomically. Times in the log are seconds since the run's start.
-pub fn write(path: &Path, record: &PhaseRecord) -> Result<(), LogError> {
-    write_with_machine(path, record, None, &[])
 }
 
 /// Writes one phase, with the control threads' wake-up delays and each generator's response times, if any.

@@ -82,7 +82,7 @@ impl Host {
     }
 
     /// Returns the cluster.
-    pub fn cluster(&self) -> &Arc<dyn Cluster> {
+    pub(crate) fn cluster(&self) -> &Arc<dyn Cluster> {
         &self.cluster
     }
 
@@ -97,7 +97,7 @@ impl Host {
     }
 
     /// Runs a future on the cluster's runtime, within `limit`.
-    pub fn call<T: Send + 'static>(
+    pub(crate) fn call<T: Send + 'static>(
         &self,
         what: &'static str,
         limit: Duration,

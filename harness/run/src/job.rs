@@ -67,7 +67,7 @@ impl Default for Limits {
 
 impl Limits {
     /// Raises the limits to at least `slowest`, for replicas that take that long to start.
-    pub fn for_start_of(self, slowest: Duration) -> Self {
+    pub(crate) fn for_start_of(self, slowest: Duration) -> Self {
         let longer = |limit: Duration| limit.max(slowest);
         Limits { start: longer(self.start), settle: longer(self.settle), grace: longer(self.grace) }
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use consensus_bench_data::text;
 use consensus_bench_process::named_manifests::{self, NamedManifest};
-pub use protocol_manifest::Located;
+pub(crate) use protocol_manifest::Located;
 use protocol_manifest::{Manifest, Slip};
 
 use crate::suite::Suite;

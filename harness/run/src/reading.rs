@@ -20,7 +20,7 @@ impl ReadMode {
     }
 
     /// Returns the mode's settings with `percent` of the commands as reads.
-    pub fn with_reads(&self, percent: f64) -> BTreeMap<String, f64> {
+    pub(crate) fn with_reads(&self, percent: f64) -> BTreeMap<String, f64> {
         let share = (Operation::READ_PERCENT.name.to_string(), percent);
         self.settings.clone().into_iter().chain([share]).collect()
     }

@@ -39,7 +39,7 @@ pub struct Claims {
 
 /// Waits until all live replicas have caught up with each other, and checks their logs against the clients' record.
 /// Lagging replicas get `limit`, and more for as long as they make progress.
-pub async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: Duration) -> Safety {
+pub(crate) async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: Duration) -> Safety {
     loop {
         match settle(cluster.clone(), claims.clone(), 0, limit).await {
             SettleOutcome::Progressing => {}

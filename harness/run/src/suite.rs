@@ -293,7 +293,7 @@ impl Suite {
     }
 
     /// Returns the suite with every protocol at this place.
-    pub fn at(&self, place: Place) -> Result<Suite, SuiteError> {
+    pub(crate) fn at(&self, place: Place) -> Result<Suite, SuiteError> {
         let names: Vec<String> = self.registered.iter().map(|one| place.name_of(&one.name)).collect();
         self.select(&names)
     }

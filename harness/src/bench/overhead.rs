@@ -56,6 +56,14 @@ pub struct Bare<'a> {
 
 /// Runs the target `overhead`, which times each bare program and its adapter with `clients` clients and prints their
 /// ratio.
+///
+/// ```no_run
+/// use consensus_bench::bench::{Bare, Commit, overhead};
+/// # let suite = consensus_bench::suite::Suite::default();
+/// # fn launch_without_adapter() -> Commit { Box::new(|_| Default::default()) }
+///
+/// let code = overhead(&suite, 64, &[Bare { protocol: "my-raft", launch: &launch_without_adapter }]);
+/// ```
 pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
     with_final_code(|| measure_overhead(suite, clients, bare))
 }

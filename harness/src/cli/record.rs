@@ -9,7 +9,7 @@ use consensus_bench_data::files::write_atomically;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say, with_own_command};
-use consensus_bench_run::place::{Overheard, Unknown, overhear_all};
+use consensus_bench_run::place::{Overheard, Unknown, overhear};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_stats::zipf_exponent;
 use protocol_core::Operation;
@@ -56,7 +56,7 @@ impl RecordCommand {
         };
         let is_over =
             || interrupt::requested() || self.duration.is_some_and(|duration| started.elapsed() >= duration);
-        let (all, unknown) = overhear_all(&*registration.protocol, (self.port, &self.server), ready, is_over)
+        let (all, unknown) = overhear(&*registration.protocol, (self.port, &self.server), ready, is_over)
             .ok_or_else(|| refused("this protocol is not a server whose clients can be recorded".into()))?
             .map_err(|error| refused(format!("{}: {error}", self.server)))?;
         if all.requests() == 0 {

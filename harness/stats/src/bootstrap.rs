@@ -7,7 +7,7 @@ use super::student::{Z, t_quantile};
 
 /// The confidence level: the share of repetitions in which the interval contains the true value, if blocks are
 /// independent.
-pub const INTERVAL_LEVEL: f64 = 0.95;
+pub(crate) const INTERVAL_LEVEL: f64 = 0.95;
 
 /// Returns the 95 % interval of `statistic` from resamples of `blocks`, drawn with replacement. It is the percentile
 /// interval, widened for a small number of blocks as Student's t widens a normal interval (Hesterberg 2015).

@@ -14,7 +14,7 @@ pub const FEWEST_BETWEEN: usize = 5;
 pub const FEWEST_VALUES: usize = 2 * FEWEST_BETWEEN + 2;
 
 /// The maximum number of permutations for a p value.
-pub const PERMUTATIONS: usize = 999;
+pub(crate) const PERMUTATIONS: usize = 999;
 
 /// The relative tolerance for sums of the same distances in a different order.
 const ROUNDING_TOLERANCE: f64 = 1e-9;

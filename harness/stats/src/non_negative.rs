@@ -4,7 +4,7 @@
 use crate::cholesky::{Cholesky, dot};
 
 /// The maximum number of columns of [`fit_non_negative`].
-pub const MOST_COLUMNS: usize = 12;
+pub(crate) const MOST_COLUMNS: usize = 12;
 
 /// The ridge term for the diagonal of the normal equations, whose columns have length 1. It keeps the coefficients of
 /// indistinguishable columns bounded.

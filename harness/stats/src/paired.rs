@@ -4,7 +4,7 @@
 use super::bootstrap::bootstrap_interval;
 
 /// The minimum number of pairs for a verdict.
-pub const FEWEST_PAIRS: usize = 5;
+pub(crate) const FEWEST_PAIRS: usize = 5;
 
 /// The maximum number of differences for which the signed-rank test is computed exactly, over all assignments of signs.
 pub(super) const MAX_EXACT_DIFFERENCES: usize = 25;

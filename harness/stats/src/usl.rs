@@ -14,7 +14,7 @@ use super::levenberg_marquardt::{Residual, minimise};
 /// The limit of extrapolation. A peak beyond this multiple of the largest measured load is not reported, and neither is
 /// a maximum beyond this multiple of the highest measured throughput. Either would be a guess from a curve that was
 /// still rising.
-pub const BEYOND_DATA: f64 = 100.0;
+pub(crate) const BEYOND_DATA: f64 = 100.0;
 
 /// Three parameters need three different loads.
 const MIN_LOADS: usize = 3;

@@ -16,7 +16,7 @@ use thiserror::Error;
 
 use super::baselines::file_name;
 use super::strip::{Symbols, stripped};
-use super::{BaselineEntry, BaselineLocation, SaveReport, Store};
+use super::{BaselineEntry, BaselineLocation, Store};
 use consensus_bench_data::files::{self, Document, FileError, write_atomically};
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_data::text::parse_age;
@@ -135,34 +135,6 @@ impl Store {
             true => self.program_of_row(reference, &file_name(row)),
             false => self.program_of_run(run),
         }
-    }
-
-    /// Stores the program that measured a run, after the run was saved as a local baseline. Each bench target of a
-    /// `cargo bench` stores its own program, because code layout also affects speed. Programs that no row refers to any
-    /// more, or that have expired, are removed.
-    ///
-    /// An error leaves the saved numbers intact. Its message is one line for the user.
-    pub fn keep_program(
-        &self,
-        baseline: &str,
-        run: &RunResults,
-        saved: &SaveReport,
-        program: &Path,
-    ) -> Result<(), ProgramError> {
-        let _lock = self.lock_baselines().ok();
-        let Some(copy) =
-            (!saved.saved.is_empty()).then(|| self.keep_copy(run, program)).transpose()?.flatten()
-        else {
-            return Ok(());
-        };
-        let folder = self.local_baselines().join(baseline);
-        let mut record = ProgramRecord::read(&folder)?;
-        let names =
-            saved.saved.iter().filter_map(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
-        let unused = record.assign(names.collect(), Some(&copy.program));
-        record.write(&folder)?;
-        copy.keep_for(&record).map_err(|source| ProgramError::Io { path: self.programs_folder(), source })?;
-        self.remove_unused_programs(&unused)
     }
 
     /// Stores a copy of the program that measured a run, and removes the copies that have expired. Returns `None` if that

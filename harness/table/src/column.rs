@@ -5,7 +5,7 @@ use consensus_bench_data::metric::{Form, Key};
 use consensus_bench_data::results::{Number, ScenarioResult};
 
 /// A column of a table with a line for each row.
-pub struct Column {
+pub(crate) struct Column {
     /// The heading.
     pub head: String,
     cell: Box<CellFn>,
@@ -15,7 +15,7 @@ type CellFn = dyn Fn(&ScenarioResult) -> Option<Shown>;
 
 /// The content of a cell.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Shown {
+pub(crate) struct Shown {
     /// The value, or any other text.
     pub value: String,
     /// The value's interval or range.
@@ -83,7 +83,7 @@ impl Shown {
     }
 
     /// Joins the value and the bounds with a separator, such as a line break.
-    pub fn text_with(&self, separator: &str) -> String {
+    pub(crate) fn text_with(&self, separator: &str) -> String {
         self.bounds.iter().fold(self.value.clone(), |value, bounds| value + separator + bounds)
     }
 }

@@ -2,7 +2,7 @@
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Topic;
-use consensus_bench_data::results::{FaultResult, Metric, Number, ScenarioResult};
+use consensus_bench_data::results::{FaultResult, Metric, ScenarioResult};
 
 use super::numbers::{fault_number, with_cycle_count};
 use super::quantity;
@@ -50,7 +50,7 @@ fn cells(row: &ScenarioResult, fault: &FaultResult) -> Vec<Option<String>> {
 
 /// The observed effects of a disk fault, as text. A field is `None` if it was not measured.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DiskSights {
+pub(crate) struct DiskSights {
     /// The duration of the outage.
     pub unavailable: Option<String>,
     /// The time until another replica replaced the affected leader.
@@ -64,17 +64,9 @@ pub struct DiskSights {
 }
 
 impl DiskSights {
-    /// Describes a measured fault.
-    pub fn of(fault: &FaultResult) -> Self {
-        DiskSights::from_numbers(fault, |key| fault.number(key))
-    }
-
     /// Describes a measured fault, using its row to qualify the numbers.
-    pub fn in_row(row: &ScenarioResult, fault: &FaultResult) -> Self {
-        DiskSights::from_numbers(fault, |key| fault_number(row, fault, key))
-    }
-
-    fn from_numbers(fault: &FaultResult, number: impl Fn(&Key) -> Option<Number>) -> Self {
+    pub(crate) fn in_row(row: &ScenarioResult, fault: &FaultResult) -> Self {
+        let number = |key: &Key| fault_number(row, fault, key);
         let metric = |key: &Key| fault.metric(key);
         let time = |key: &Key| number(key).map(|number| with_cycle_count(number.to_string(), &number, fault));
         let witness = [metric::FLUSHES_HELD, metric::FLUSHES_FAILED].into_iter().filter_map(metric);
@@ -145,7 +137,10 @@ mod tests {
             .iter()
             .map(|&(name, value)| Metric::measured(&Key::parse(name), value, None, 3))
             .collect();
-        DiskSights::of(&FaultResult { metrics, ..FaultResult::empty("flush_error_leader".into(), true) })
+        DiskSights::in_row(
+            &consensus_bench_data::files::sample_run().results[0],
+            &FaultResult { metrics, ..FaultResult::empty("flush_error_leader".into(), true) },
+        )
     }
 
     #[test]

@@ -24,7 +24,7 @@ const HEADS: [&str; 13] = [
 ];
 
 /// Renders every combination that measured the spread of updates. Returns an empty string if there is none.
-pub fn dissemination_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn dissemination_table(rows: &[&ScenarioResult]) -> String {
     let mut table = Table::new(&HEADS);
     for result in shown_rows(rows) {
         let cells = result.exact.iter().flat_map(|exact| &exact.cells);

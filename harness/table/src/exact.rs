@@ -39,7 +39,7 @@ Rounds: median number of one-way delays from when the leader receives a command 
 all links are equal, without the client's hops. Floor: the theoretical minimum for this kind of protocol.";
 
 /// Renders the exact counts of every combination in the rows. Returns an empty string if there are none.
-pub fn exact_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn exact_table(rows: &[&ScenarioResult]) -> String {
     let rows: Vec<(&ScenarioResult, &ExactResult)> =
         rows.iter().filter_map(|result| Some((*result, result.exact.as_ref()?))).collect();
     let cells =

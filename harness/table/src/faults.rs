@@ -11,7 +11,7 @@ use super::quantity::{self, NOTHING};
 use super::{Table, distinct};
 
 /// Renders the faults of all rows. Returns an empty string if there are none.
-pub fn faults_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn faults_table(rows: &[&ScenarioResult]) -> String {
     let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
     let [served, punctual] = share_heads(rows, "\n");
     let columns: [FaultColumn; _] = [

@@ -31,7 +31,7 @@ const PART_HEADS: [&str; 8] = [
 ];
 
 /// Renders the percentiles and the breakdown of the rows that have them. Returns an empty string if no row does.
-pub fn latency_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn latency_table(rows: &[&ScenarioResult]) -> String {
     let rows: Vec<&ScenarioResult> =
         shown_rows(rows).filter(|result| result.metric(metric::RESPONSE_NS_MEAN).is_some()).collect();
     if rows.is_empty() {

@@ -38,14 +38,13 @@ mod virtual_faults;
 mod virtual_load;
 mod width;
 
-pub use disks::DiskSights;
 pub use faults::faults_not_measured;
 pub use machines::describe_machine;
-pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
-pub use names::{RowNames, name_among, variants};
-pub use numbers::{QUEUEING_MARK, legend, response_notes};
+pub use model::{Cell, Table, markdown_text};
+pub use names::{RowNames, variants};
+pub(crate) use numbers::QUEUEING_MARK;
+pub use numbers::{legend, response_notes};
 pub use ranking::ranking_table;
-pub use scalability::scalability_table;
 pub use series::sheet_for_topic;
 pub use sheet::Sheet;
 pub use width::{NO_BREAK, fit_terminal, labelled, wrapped};
@@ -53,9 +52,7 @@ mod resources;
 
 pub use consensus_bench_data::quantity;
 pub use notes::{election_time_out, held_back};
-pub use resources::resources_table;
 // These are exported for the other crates of the harness.
-#[doc(hidden)]
 pub use {
     answer::{Answer, Grid, WIDE_MARK, describe_conditions, shows_measured_phase},
     faults::fault_names,
@@ -67,9 +64,7 @@ pub use {
     machines::machines_note,
     notes::{note_on_power_failures, read_notes},
     numbers::{bounds_legend, values_legend},
-    series::{render_sheet, sheets_for_topic},
     sheet::{FilledLine, filled},
-    throughput::limit_of_search,
     timeline::timeline_departures,
 };
 
@@ -78,7 +73,6 @@ pub(crate) fn shown_rows<'a>(rows: &[&'a ScenarioResult]) -> impl Iterator<Item 
     rows.iter().copied().filter(|row| shows_numbers(row))
 }
 
-#[doc(hidden)]
 pub use throughput::{latency_targets, sustained_text};
 
 /// The reason why a result's numbers are not shown.

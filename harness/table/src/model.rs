@@ -9,7 +9,6 @@ mod tests;
 use maud::Markup;
 
 pub use markdown::markdown_text;
-pub use terminal::{empty_table, lines_of};
 
 /// Column headings and rows, which can be rendered [for a terminal](Table::terminal), [as HTML](Table::html) or [as
 /// Markdown](Table::markdown).
@@ -78,7 +77,7 @@ impl Table {
     }
 
     /// Draws a rule between rows in a terminal, which helps where rows have several lines.
-    pub fn ruled(self, is_ruled: bool) -> Table {
+    pub(crate) fn ruled(self, is_ruled: bool) -> Table {
         Table { is_ruled, ..self }
     }
 

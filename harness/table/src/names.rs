@@ -48,7 +48,7 @@ fn address_of(row: &ScenarioResult) -> usize {
 
 /// Returns a row's name among `all`: its protocol, and what tells it from that protocol's other rows of its scenario, as
 /// in `raft-rs linger_us=8 [tcp]`.
-pub fn name_among<'a>(all: impl Iterator<Item = &'a ScenarioResult>, row: &ScenarioResult) -> String {
+pub(crate) fn name_among<'a>(all: impl Iterator<Item = &'a ScenarioResult>, row: &ScenarioResult) -> String {
     names_of_namesakes(&with_namesakes(all, row)).swap_remove(0)
 }
 

@@ -10,7 +10,7 @@ use super::quantity::{self, NOTHING};
 use super::{RowNames, Table, is_stress};
 
 /// The mark after the name of a row whose response times are mostly queueing.
-pub const QUEUEING_MARK: &str = "§";
+pub(crate) const QUEUEING_MARK: &str = "§";
 
 /// Returns a sentence for each symbol that these numbers use.
 pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {

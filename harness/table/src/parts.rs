@@ -126,11 +126,10 @@ fn select_columns(table: &Table, part: &[usize], ranges: &[WidthRange], mut spar
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::empty_table;
 
     fn costs() -> Table {
         let heads = ["protocol", "n", "messages/commit (÷ floor)", "bytes/commit", "leader p50", "note"];
-        let mut table = empty_table(&heads, false);
+        let mut table = crate::Table::new(&heads).ruled(false).to_comfy_table(&[]);
         table.add_row(["raft-rs", "3", "8.08 (2.02)", "448", "500 µs", "it was disturbed by other work"]);
         table.add_row(["raft-rs", "5", "16.2 (2.02)", "1.34k", "1.00 ms", "-"]);
         table

@@ -12,7 +12,7 @@ use super::{Table, shown_rows};
 const HEADS: [&str; 8] = ["protocol", "phase", "seconds", "offered/s", "commits/s", "p50", "p99", "success"];
 
 /// Renders one line per phase. Rows are skipped unless they have a steady phase and a stress or recovery phase.
-pub fn phases_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn phases_table(rows: &[&ScenarioResult]) -> String {
     let has = |row: &ScenarioResult, kind| row.phases.iter().any(|phase| phase.phase == kind);
     let rows: Vec<&ScenarioResult> = shown_rows(rows)
         .filter(|row| has(row, PhaseKind::Stress) || has(row, PhaseKind::Recovery))

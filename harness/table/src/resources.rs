@@ -27,7 +27,7 @@ const PER_COMMIT_HEADS: [&str; 7] =
 
 /// Renders the resource usage of one scenario's rows as two tables, with the bottlenecks below. Returns an empty string
 /// if there are no rows.
-pub fn resources_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn resources_table(rows: &[&ScenarioResult]) -> String {
     if rows.is_empty() {
         return String::new();
     }

@@ -14,7 +14,7 @@ Below each throughput are its 95 % interval and its efficiency: throughput per c
 λ: commits/s of one client; σ: contention; κ: coherency (Universal Scalability Law, intervals of 95 % over the rounds).";
 
 /// Renders the throughput grid and the fits of each protocol. Returns an empty string if no row has them.
-pub fn scalability_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn scalability_table(rows: &[&ScenarioResult]) -> String {
     let shown = rows.iter().filter(|result| omission_reason(result).is_none());
     let mut parts: Vec<String> = shown
         .filter_map(|result| Some(render_protocol(&result.row_name(), result.scalability.as_ref()?)))

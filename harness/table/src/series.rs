@@ -58,7 +58,7 @@ pub(crate) const GROUPS: Sheet = Sheet {
 
 /// Returns all sheets that may have lines for rows with this topic. Events of several topics get one sheet for disks
 /// and one for members.
-pub fn sheets_for_topic(topic: Topic) -> Vec<&'static Sheet> {
+pub(crate) fn sheets_for_topic(topic: Topic) -> Vec<&'static Sheet> {
     match topic {
         Topic::Events => vec![&DISKS, &MEMBERS],
         topic => Vec::from_iter(sheet_for_topic(topic)),
@@ -77,7 +77,7 @@ pub fn sheet_for_topic(topic: Topic) -> Option<&'static Sheet> {
 }
 
 /// Renders a sheet as a table, or returns `None` if it has no lines.
-pub fn render_sheet(sheet: &Sheet, rows: &[&ScenarioResult]) -> Option<String> {
+pub(crate) fn render_sheet(sheet: &Sheet, rows: &[&ScenarioResult]) -> Option<String> {
     let (heads, lines) = filled(sheet, rows);
     let mut table = Table::new(&heads);
     for line in lines {

@@ -15,7 +15,7 @@ const CURVE_HEADS: [&str; 8] =
     ["protocol", "offered", "achieved", "success", "p50", "p99", "CPU/commit", "target"];
 
 /// Returns the limit that ended the search for the highest rate, or `None` if the system under test was the limit.
-pub fn limit_of_search(row: &ScenarioResult) -> Option<&'static str> {
+pub(crate) fn limit_of_search(row: &ScenarioResult) -> Option<&'static str> {
     let knee = row.throughput.as_ref()?.knee;
     // An external cluster may have a rate limit below the scenario's highest rate.
     let is_limited = match &row.scenario.work {
@@ -31,7 +31,7 @@ pub fn limit_of_search(row: &ScenarioResult) -> Option<&'static str> {
 }
 
 /// Renders the throughput summaries and the curves of the rows. Returns an empty string if no row has a summary.
-pub fn throughput_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn throughput_table(rows: &[&ScenarioResult]) -> String {
     let rows: Vec<(&ScenarioResult, &ThroughputSummary)> =
         shown_rows(rows).filter_map(|result| Some((result, result.throughput.as_ref()?))).collect();
     let Some((_, first)) = rows.first() else { return String::new() };

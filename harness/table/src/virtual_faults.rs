@@ -7,7 +7,7 @@ use super::faults::{FaultColumn, render, share_heads, tolerance_note, with_count
 use super::quantity::NOTHING;
 
 /// Renders the faults of all rows. Returns an empty string if there are none.
-pub fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn virtual_faults_table(rows: &[&ScenarioResult]) -> String {
     let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
     let [served, punctual] = share_heads(rows, "\n");
     let columns: [FaultColumn; _] = [

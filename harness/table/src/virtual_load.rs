@@ -24,7 +24,7 @@ const HEADS: [&str; 11] = [
 const DEPLOYMENT_COLUMNS: usize = 2;
 
 /// Renders the loads of all rows. Returns an empty string if there are none.
-pub fn virtual_load_table(rows: &[&ScenarioResult]) -> String {
+pub(crate) fn virtual_load_table(rows: &[&ScenarioResult]) -> String {
     let found = rows.iter().filter_map(|result| Some((*result, result.exact.as_ref()?)));
     let cells: Vec<Vec<String>> = found
         .flat_map(|(result, found)| found.cells.iter().map(|cell| row(&result.protocol, cell)))

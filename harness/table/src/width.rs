@@ -87,7 +87,7 @@ fn without_intervals(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{empty_table, quantity};
+    use crate::quantity;
 
     #[test]
     fn intervals_are_removed_and_other_text_is_kept() {
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn a_table_is_no_wider_than_its_terminal() {
-        let mut table = empty_table(&["protocol", "p50", "p99"], false);
+        let mut table = crate::Table::new(&["protocol", "p50", "p99"]).ruled(false).to_comfy_table(&[]);
         table.add_row(["raft-rs", "37.7 µs [35.6, 39.8]", "84.8 µs [78.9, 101]"]);
         let width = |table: &Table| table.lines().map(|line| line.trim_end().chars().count()).max().unwrap();
         let whole = width(&table);

@@ -125,18 +125,8 @@ impl Server {
 
     /// Records the requests of another cluster's clients until `is_over` returns `true`. `ready` is called with the
     /// address that the clients should use instead of the server's.
+    /// Also returns the counts of the requests that could not be parsed.
     pub fn overhear(
-        &self,
-        port: u16,
-        server: &str,
-        ready: impl FnOnce(SocketAddr),
-        is_over: impl Fn() -> bool,
-    ) -> io::Result<Overheard> {
-        self.overhear_all(port, server, ready, is_over).map(|(understood, _)| understood)
-    }
-
-    /// Records requests as `overhear` does, and also returns the counts of those that could not be parsed.
-    pub fn overhear_all(
         &self,
         port: u16,
         server: &str,

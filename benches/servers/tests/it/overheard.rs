@@ -45,7 +45,7 @@ fn client_requests_are_forwarded_and_counted() {
             said.store(true, Relaxed);
         });
     };
-    let all = server.overhear(0, &address, ready, || over.load(Relaxed)).unwrap();
+    let (all, _) = server.overhear(0, &address, ready, || over.load(Relaxed)).unwrap();
     assert_eq!((all.requests(), all.reads, all.connections, all.keys.len()), (3, 2, 1, 1));
     assert_eq!(all.sizes.into_iter().collect::<Vec<_>>(), [(5, 1)]);
     let nobody = server.overhear(0, "127.0.0.1:1", |_| (), || true).unwrap_err();

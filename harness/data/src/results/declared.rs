@@ -89,7 +89,7 @@ impl Quantity {
     /// The quantity of a name that is not declared.
     pub const UNKNOWN: Quantity = descriptive("", "1");
     /// The quantity of an undeclared name that denotes a share.
-    pub const UNKNOWN_SHARE: Quantity = Quantity::UNKNOWN.form(Form::Share);
+    pub(crate) const UNKNOWN_SHARE: Quantity = Quantity::UNKNOWN.form(Form::Share);
 
     /// Formats a value for display: a share in per cent, and any other value in `unit`.
     pub fn text(&self, value: f64, unit: &str) -> String {

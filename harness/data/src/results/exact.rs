@@ -139,18 +139,6 @@ impl Places {
     }
 }
 
-impl GrowthFit {
-    /// Returns the name of the fit's metric, assuming a built-in topology.
-    pub fn name(&self) -> String {
-        growth_key_at(self, &sanitize_name(&self.topology)).to_string()
-    }
-
-    /// Returns the name of the fit's metric in the result's list.
-    pub fn listed_name(&self, places: &Places) -> String {
-        growth_key(self, places).to_string()
-    }
-}
-
 /// Returns the key of a fit's metric in the result's list.
 pub fn growth_key(fit: &GrowthFit, places: &Places) -> Key {
     growth_key_at(fit, places.of(&fit.topology))

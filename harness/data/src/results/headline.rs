@@ -7,7 +7,7 @@ use crate::metric;
 use crate::results::ScenarioResult;
 
 /// The name suffix of a latency that excludes the requests in flight during a stall of the machine.
-pub const OUTSIDE_STALLS: &str = "_outside_stalls";
+pub(crate) const OUTSIDE_STALLS: &str = "_outside_stalls";
 
 /// The maximum share of requests that a latency may exclude. On a busy machine almost every slow request overlaps a
 /// stall. If most requests were excluded, only the fastest would remain, and they would not represent the system.

@@ -173,7 +173,7 @@ impl Key {
     }
 
     /// Returns whether the key is the plain variant without a doubled knob.
-    pub fn is_plain(&self) -> bool {
+    pub(crate) fn is_plain(&self) -> bool {
         self.variant() == Variant::Plain && self.doubled().is_none()
     }
 

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 /// A setting of the benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ValueEnum)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Knob {
     /// Fault duration
     FaultLength,
@@ -43,7 +42,7 @@ impl Knob {
 
     /// Returns the name of a metric measured with this knob doubled, such as `response_ns_p50_with_double_rate`. A row
     /// has such a metric only if the value differed.
-    pub fn name_of(self, metric: &str) -> String {
+    pub(crate) fn name_of(self, metric: &str) -> String {
         let knob = match self {
             Knob::FaultLength => "fault_length",
             Knob::Rate => "rate",

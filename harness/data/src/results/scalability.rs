@@ -16,7 +16,6 @@ pub struct Scalability {
 
 impl Scalability {
     /// Returns the cell with the highest measured throughput for this cluster size.
-    #[doc(hidden)]
     pub fn best_of(&self, replicas: usize) -> Option<&ScalabilityCell> {
         let cells = self.cells.iter().filter(|cell| cell.replicas == replicas);
         cells.max_by(|a, b| a.throughput_per_s.total_cmp(&b.throughput_per_s))

@@ -23,7 +23,7 @@ pub enum Topic {
 
 impl Topic {
     /// Returns the topic of a scenario's work.
-    pub fn of_work(work: &Work) -> Topic {
+    pub(crate) fn of_work(work: &Work) -> Topic {
         match work {
             Work::Groups { .. } => Topic::Groups,
             Work::Events { faults, timeline, .. } if timeline.is_empty() => Topic::of_events(faults),

@@ -130,12 +130,6 @@ pub fn excludes_power_failures(promise: &str) -> bool {
     protocol_core::Descriptor::WITHOUT_POWER_FAILURES.contains(&promise)
 }
 
-/// Returns whether the documentation of a built-in server, named as in results, allows this fault to lose acknowledged
-/// writes. Verdicts do not use this function, because a server defined by a manifest may have any name.
-pub fn may_lose_writes(implementation: &str, fault: &str) -> bool {
-    product_name(implementation) == "redis" && allows_loss(ONE_NODE_GUARANTEES[0], fault)
-}
-
 /// Returns whether the check found only that all replicas lack the same acknowledged commands. Diverging replicas and
 /// commands applied twice are worse than a loss.
 pub fn is_only_loss(safety: &Safety) -> bool {

@@ -9,7 +9,6 @@ const SLOW_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
 /// A fault of a replica's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DiskTrouble {
     /// No fault, under otherwise equal conditions. It shows the effect of the measurement itself.
     Control,

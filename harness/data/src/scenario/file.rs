@@ -96,7 +96,7 @@ pub(super) fn known_profiles() -> String {
 }
 
 /// Returns the error for a name that is not among the `known` scenarios.
-pub fn unknown_scenario<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> ScenarioError {
+pub(crate) fn unknown_scenario<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> ScenarioError {
     ScenarioError::UnknownScenario { name: name.into(), known: known.collect::<Vec<_>>().join(", ") }
 }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::CostsConfig;
 
 /// Rejects all keys, for kinds that have none. Serde would otherwise silently ignore the keys of other kinds.
-pub fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
+pub(crate) fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Nothing {}
@@ -215,7 +215,7 @@ pub(super) fn default_cycles() -> usize {
 /// Faults under a constant load in virtual time. Each fault is injected once per seed, into its own cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct VirtualFaultPlan {
+pub(crate) struct VirtualFaultPlan {
     /// Built-in topology, or the path of a topology file.
     #[serde(default = "default_topology")]
     pub topology: String,
@@ -387,7 +387,7 @@ impl FaultKind {
     }
 
     /// Returns the Byzantine behaviour, or `None` for other faults.
-    pub fn behaviour(self) -> Option<Behaviour> {
+    pub(crate) fn behaviour(self) -> Option<Behaviour> {
         match self {
             FaultKind::Silent => Some(Behaviour::Silent),
             FaultKind::Late => Some(Behaviour::Slow),
@@ -424,13 +424,6 @@ impl FaultTarget {
             FaultTarget::Minority => "minority",
             FaultTarget::Majority => "majority",
         }
-    }
-}
-
-impl FaultConfig {
-    /// Returns the name used in tables and metrics, such as `crash_leader`.
-    pub fn name(&self) -> String {
-        format!("{}_{}", self.kind.name(), self.target.name())
     }
 }
 

@@ -33,16 +33,16 @@ pub use deployment::{CardRate, Deployment};
 pub use disk_trouble::DiskTrouble;
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};
 pub use event::{Event, EventKind, ExclusiveFault, SourceLine, all_links, nanos};
-pub use file::{MOST_GENERATORS, Scenarios, unknown_scenario, use_profile, usual_profile};
+pub use file::{MOST_GENERATORS, Scenarios, use_profile, usual_profile};
+pub(crate) use measure::VirtualFaultPlan;
 pub use measure::{
     ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks, KneeSearch, Sweep, Target,
-    VirtualFaultPlan, no_more_keys,
 };
 pub use named::Named;
 pub use place::Place;
 pub use procedure::Procedure;
-pub use stored::series::{PlannedFault, Series};
-pub use work::{Lifespan, Work, disk_faults, joining_events, member_changes};
+pub use work::{Lifespan, Work, disk_faults};
+pub(crate) use work::{joining_events, member_changes};
 
 /// The default seed of a scenario.
 pub const USUAL_SEED: u64 = 1;

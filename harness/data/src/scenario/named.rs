@@ -32,7 +32,7 @@ enum Written {
 
 impl Named {
     /// Returns whether this replica exists in a cluster that starts with `members` members.
-    pub fn is_among(self, members: usize) -> bool {
+    pub(crate) fn is_among(self, members: usize) -> bool {
         match self {
             Named::Number(number) | Named::Follower(number) => (number as usize) < members,
             Named::Leader => true,

@@ -73,7 +73,7 @@ impl Default for Lifespan {
 
 impl Work {
     /// The default sizes of the state in `joining`.
-    pub const DEFAULT_STATES_MB: [u64; 2] = [10, 100];
+    pub(crate) const DEFAULT_STATES_MB: [u64; 2] = [10, 100];
     /// The default numbers of groups.
     pub const GROUPS: [u64; 4] = [1, 100, 1_000, 10_000];
 
@@ -173,12 +173,12 @@ pub fn disk_faults() -> Vec<Event> {
 }
 
 /// Returns an event for every change of the members or of the leader.
-pub fn member_changes() -> Vec<Event> {
+pub(crate) fn member_changes() -> Vec<Event> {
     Procedure::CHANGES.map(|procedure| Event::new(EventKind::Change(procedure), None)).into()
 }
 
 /// Returns a `join` and a `return` event for each of the given state sizes.
-pub fn joining_events(states_mb: &[u64]) -> Vec<Event> {
+pub(crate) fn joining_events(states_mb: &[u64]) -> Vec<Event> {
     let event = |kind, size| Event { state_mb: Some(size), ..Event::new(kind, None) };
     states_mb
         .iter()

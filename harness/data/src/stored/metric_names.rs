@@ -45,7 +45,7 @@ pub fn shown_as(name: &str) -> &str {
 
 impl Knob {
     /// Splits a name created by [`name_of`](Knob::name_of) into the metric's name and the knob.
-    pub fn in_name(name: &str) -> Option<(&str, Knob)> {
+    pub(crate) fn in_name(name: &str) -> Option<(&str, Knob)> {
         let (metric, _) = name.rsplit_once(Knob::SEPARATOR)?;
         Some((metric, Knob::ALL.into_iter().find(|knob| knob.name_of(metric) == name)?))
     }

@@ -12,7 +12,6 @@ mod results;
 mod upgrade;
 mod work;
 
-pub use crate::scenario::stored::measure::Measure;
 pub use crate::scenario::stored::series::parse_size;
 pub use failure::NOT_SERVED;
 pub use metric_names::shown_as;

@@ -44,7 +44,7 @@ impl RunPlans {
     }
 
     /// Returns the tables for the rows of these runs.
-    pub fn of_runs<'a>(runs: impl IntoIterator<Item = &'a RunResults>) -> RunPlans {
+    pub(crate) fn of_runs<'a>(runs: impl IntoIterator<Item = &'a RunResults>) -> RunPlans {
         let mut plans = RunPlans::default();
         for run in runs {
             plans.refused.extend(run.refused.iter().cloned());

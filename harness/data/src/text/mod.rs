@@ -57,7 +57,6 @@ pub fn parse_age(text: &str) -> Option<Duration> {
 }
 
 /// Returns `text` in each encoding and line-ending style that users save, with a name for each.
-#[doc(hidden)]
 pub fn as_saved(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let utf_16 =
         |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();

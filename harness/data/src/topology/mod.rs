@@ -157,8 +157,7 @@ pub enum TopologyError {
     },
 }
 
-/// Returns the file's name, with the line of `key` if the file can be read. The released error type has no field for a
-/// line.
+/// Returns the file's name, with the line of `key` if the file can be read.
 fn file_with_line(file: &str, key: &str) -> String {
     let line = text::read(Path::new(file)).ok().and_then(|text| line_of(&text, key));
     line.map_or_else(|| file.into(), |line| format!("{file}: line {line}"))

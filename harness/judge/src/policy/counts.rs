@@ -54,7 +54,7 @@ impl Policy {
     }
 
     /// Returns the rule for a count that is compared with the base's.
-    pub fn count_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
+    pub(crate) fn count_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
         let slack =
             SLACK.iter().find(|(key, _)| key.name() == metric && !self.states_tolerance(tier, row, metric));
         let tolerance = self.ruling(tier, row, metric).tolerance;
@@ -68,7 +68,7 @@ impl Policy {
 
     /// Returns the rule for the instructions of a workload. If the sides behave differently, the instructions follow the
     /// other counts, and so have their tolerance.
-    pub fn instructions_rule(&self, row: &str, behave_alike: bool) -> CountRule {
+    pub(crate) fn instructions_rule(&self, row: &str, behave_alike: bool) -> CountRule {
         let metric = metric::TOTAL_INSTRUCTIONS.name();
         let rule = self.count_rule(Tier::Instructions, row, metric, Better::Lower);
         match behave_alike || self.states_tolerance(Tier::Instructions, row, metric) {

@@ -111,7 +111,7 @@ impl Objection {
     }
 
     /// Returns the objections of tiers, and of their findings that the policy lets block.
-    pub fn of_tiers(tiers: &[TierReport]) -> impl Iterator<Item = Objection> {
+    pub(crate) fn of_tiers(tiers: &[TierReport]) -> impl Iterator<Item = Objection> {
         let findings = tiers.iter().flat_map(|tier| &tier.findings);
         let blocking = findings.filter(|finding| finding.effect == VerdictEffect::Block);
         let of_statuses = tiers.iter().filter_map(|tier| Objection::of_status(&tier.status));

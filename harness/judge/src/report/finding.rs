@@ -16,7 +16,7 @@ pub const SAME_PROGRAM_ROW: &str = "sources/head";
 /// The reason of a finding on a protocol that only the base has.
 pub const PROTOCOL_IS_GONE: &str = "this protocol no longer exists";
 /// The reason of a finding on any other row that only the base has.
-pub const ROW_IS_GONE: &str = "this row no longer exists";
+pub(crate) const ROW_IS_GONE: &str = "this row no longer exists";
 
 /// The result for one metric of a row, or for a whole row.
 #[derive(Clone, Debug, PartialEq)]

@@ -94,7 +94,7 @@ impl<W: Window> Ledger<W> {
     }
 
     /// Returns the record of a window.
-    pub fn window(&mut self, id: WindowId) -> Option<&mut W> {
+    pub(crate) fn window(&mut self, id: WindowId) -> Option<&mut W> {
         self.windows.get_mut(id.0.checked_sub(self.first_window)?)?.as_mut()
     }
 
@@ -113,7 +113,7 @@ impl<W: Window> Ledger<W> {
     }
 
     /// Removes the record of a window that nobody measures. Its requests still count in the [total](Self::total).
-    pub fn discard(&mut self, id: WindowId) -> Option<W> {
+    pub(crate) fn discard(&mut self, id: WindowId) -> Option<W> {
         let record = self.windows.get_mut(id.0.checked_sub(self.first_window)?)?.take();
         self.drop_taken_windows();
         record
@@ -142,7 +142,7 @@ impl<W: Window> Ledger<W> {
     }
 
     /// Enters a request that is due but can't be sent. It fails at once, and gets no number.
-    pub fn shed(&mut self, due_ns: u64, now_ns: u64) -> Ended<'_, W> {
+    pub(crate) fn shed(&mut self, due_ns: u64, now_ns: u64) -> Ended<'_, W> {
         let request = self.enter(due_ns, now_ns);
         self.end(request, now_ns, Err(SubmitError::Unavailable))
     }

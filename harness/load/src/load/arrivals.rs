@@ -43,7 +43,7 @@ impl ArrivalSchedule {
     }
 
     /// Skips the remaining arrivals before the end.
-    pub fn leave_out_rest(&mut self) {
+    pub(crate) fn leave_out_rest(&mut self) {
         self.next_ns = self.end_ns as f64;
         if self.arrivals == Arrivals::Poisson {
             // A Poisson process is memoryless, so a new gap can replace the gap that crosses the end.

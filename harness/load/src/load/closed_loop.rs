@@ -191,7 +191,6 @@ impl ClosedLoop {
     }
 
     /// Creates clients that send the commands of `maker` and check the values that they read.
-    #[doc(hidden)]
     pub fn of_workload(
         cluster: Arc<dyn Cluster>,
         runtime: Handle,
@@ -306,7 +305,6 @@ impl ClosedLoop {
 
     /// Checks the reads and writes so far, which the next round would otherwise do before it begins. Returns the heap that
     /// the check holds.
-    #[doc(hidden)]
     pub fn check_operations(&self) -> u64 {
         let mut round = self.shared.round();
         round.check_operations();

@@ -96,13 +96,11 @@ impl RequestTracker {
     }
 
     /// Configures the tracker with the payload sizes of `maker`, and with the registers that check its reads.
-    #[doc(hidden)]
     pub fn of_workload(self, maker: &CommandMaker) -> Self {
         RequestTracker { sizes: maker.sizes(), ..self }.watched(maker.registers())
     }
 
     /// Returns the payload of command `id`, as a part of the largest payload.
-    #[doc(hidden)]
     pub fn payload_of<'a>(&self, id: CommandId, largest: &'a [u8]) -> &'a [u8] {
         self.sizes.payload_of(id, largest)
     }
@@ -115,7 +113,6 @@ impl RequestTracker {
 
     /// Sets whether the parts of each service time are recorded. Updating their six histograms costs the cluster's
     /// thread time for every request.
-    #[doc(hidden)]
     pub fn recording_parts(self, records_parts: bool) -> Self {
         RequestTracker { records_parts, ..self }
     }
@@ -171,19 +168,19 @@ impl RequestTracker {
     }
 
     /// Reports the generator thread's CPU time to the stall detector.
-    pub fn generator_ran(&self) {
+    pub(crate) fn generator_ran(&self) {
         if let (Some(stalls), Some(cpu)) = (&self.stalls, CpuTimes::now_coarse()) {
             stalls.set_generator_cpu_ns(cpu.thread_ns);
         }
     }
 
     /// Pauses or resumes the stall detector, which is paused while this load waits for its turn.
-    pub fn rest(&self, rests: bool) {
+    pub(crate) fn rest(&self, rests: bool) {
         self.stalls.iter().for_each(|stalls| stalls.set_paused(rests));
     }
 
     /// Returns how long the machine is known to have stalled between `from_ns` and `to_ns`.
-    pub fn stalled_ns(&self, from_ns: u64, to_ns: u64) -> u64 {
+    pub(crate) fn stalled_ns(&self, from_ns: u64, to_ns: u64) -> u64 {
         self.stalls.as_ref().map_or(0, |stalls| stalled_ns(&stalls.ending_after(from_ns), from_ns, to_ns))
     }
 
@@ -208,7 +205,6 @@ impl RequestTracker {
     }
 
     /// Takes all requests with their acknowledgements, once the load is over. The list is empty unless tracing is on.
-    #[doc(hidden)]
     pub fn take_sent(&self) -> Vec<SentRequest> {
         std::mem::take(&mut self.state().sent)
     }
@@ -263,7 +259,7 @@ impl RequestTracker {
 
     /// Fails the requests that were sent longer ago than the timeout, and submits those of the backlog that the cluster
     /// now has room for. Call this regularly while requests are in flight.
-    pub fn give_up_overdue(&self) {
+    pub(crate) fn give_up_overdue(&self) {
         let now = self.now_ns();
         let mut state = self.state();
         while let Some(sequence) = state.ledger.overdue(now) {

@@ -33,7 +33,7 @@ pub struct Stall {
 
 /// A control thread's readings at one wake-up, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct WakeUp {
+pub(crate) struct WakeUp {
     /// The time of the previous wake-up.
     pub before_ns: u64,
     /// The time at which the wake-up was due.
@@ -81,7 +81,7 @@ impl Stalls {
     }
 
     /// Records a control thread's wake-up.
-    pub fn record_wake_up(&self, watcher: usize, wake_up: WakeUp) {
+    pub(crate) fn record_wake_up(&self, watcher: usize, wake_up: WakeUp) {
         let WakeUp { before_ns, due_ns, now_ns, own_cpu_ns, waited_ns } = wake_up;
         let late_ns = now_ns.saturating_sub(due_ns);
         {
@@ -106,7 +106,7 @@ impl Stalls {
     }
 
     /// Returns the time up to which all stalls are known.
-    pub fn known_until_ns(&self) -> u64 {
+    pub(crate) fn known_until_ns(&self) -> u64 {
         self.woke_ns.iter().map(|woke| woke.load(Relaxed)).min().unwrap_or(u64::MAX)
     }
 
@@ -116,7 +116,7 @@ impl Stalls {
     }
 
     /// Returns the stalls that end after `from_ns`.
-    pub fn ending_after(&self, from_ns: u64) -> Vec<Stall> {
+    pub(crate) fn ending_after(&self, from_ns: u64) -> Vec<Stall> {
         let found = self.found();
         found.stalls[found.stalls.partition_point(|stall| stall.to_ns <= from_ns)..].to_vec()
     }
@@ -127,13 +127,13 @@ impl Stalls {
     }
 
     /// Pauses or resumes the control threads.
-    pub fn set_paused(&self, paused: bool) {
+    pub(crate) fn set_paused(&self, paused: bool) {
         *locked(&self.paused) = paused;
         self.resumed.notify_all();
     }
 
     /// Blocks while the control threads are paused, and returns whether they were paused.
-    pub fn wait_while_paused(&self) -> bool {
+    pub(crate) fn wait_while_paused(&self) -> bool {
         let paused = locked(&self.paused);
         let was_paused = *paused;
         drop(self.resumed.wait_while(paused, |paused| *paused).unwrap_or_else(PoisonError::into_inner));
@@ -141,12 +141,12 @@ impl Stalls {
     }
 
     /// Records the CPU time of the generator thread, which has its own core.
-    pub fn set_generator_cpu_ns(&self, cpu_ns: u64) {
+    pub(crate) fn set_generator_cpu_ns(&self, cpu_ns: u64) {
         self.generator_cpu_ns.store(cpu_ns, Relaxed);
     }
 
     /// Returns the CPU time that the generator thread last reported.
-    pub fn generator_cpu_ns(&self) -> u64 {
+    pub(crate) fn generator_cpu_ns(&self) -> u64 {
         self.generator_cpu_ns.load(Relaxed)
     }
 
@@ -157,7 +157,7 @@ impl Stalls {
 
 /// Returns whether stalls may have covered more than half of a period. A lower threshold would blame the machine for
 /// requests that are slow anyway, because a longer request overlaps more stalls.
-pub fn is_mostly_stalled(stalls: &[Stall], from_ns: u64, to_ns: u64) -> bool {
+pub(crate) fn is_mostly_stalled(stalls: &[Stall], from_ns: u64, to_ns: u64) -> bool {
     let within = stalls.iter().filter(|stall| stall.from_ns < to_ns && from_ns < stall.to_ns);
     let most = |stall: &Stall| {
         stall.duration_ns.min(stall.to_ns.min(to_ns).saturating_sub(stall.from_ns.max(from_ns)))
@@ -166,7 +166,7 @@ pub fn is_mostly_stalled(stalls: &[Stall], from_ns: u64, to_ns: u64) -> bool {
 }
 
 /// Returns how much of a period was stalled on at least one core.
-pub fn stalled_ns(stalls: &[Stall], from_ns: u64, to_ns: u64) -> u64 {
+pub(crate) fn stalled_ns(stalls: &[Stall], from_ns: u64, to_ns: u64) -> u64 {
     let mut within: Vec<(u64, u64)> = stalls
         .iter()
         .map(|stall| (stall.from_ns.max(stall.to_ns.saturating_sub(stall.duration_ns)), stall.to_ns))

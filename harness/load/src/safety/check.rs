@@ -68,7 +68,7 @@ pub struct RegisterCheck {
 
 impl RegisterCheck {
     /// Merges the check of another cluster.
-    pub fn include(&mut self, other: RegisterCheck) {
+    pub(crate) fn include(&mut self, other: RegisterCheck) {
         self.linearizable |= other.linearizable;
         self.operations += other.operations;
         self.keys += other.keys;

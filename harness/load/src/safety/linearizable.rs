@@ -126,13 +126,13 @@ impl Register {
     }
 
     /// Returns whether enough values have accumulated to call [`look`](Register::look).
-    pub fn is_large(&self) -> bool {
+    pub(crate) fn is_large(&self) -> bool {
         self.zones.len() >= self.check_threshold
     }
 
     /// Checks the values and forgets those that can no longer be read. No open operation may have begun before
     /// `oldest_open_ns`.
-    pub fn look(&mut self, oldest_open_ns: u64) {
+    pub(crate) fn look(&mut self, oldest_open_ns: u64) {
         self.check();
         self.forget(invocation_stamp(oldest_open_ns));
         self.check_threshold = MIN_CHECK_THRESHOLD.max(2 * self.zones.len());

@@ -9,7 +9,7 @@ use thiserror::Error;
 use super::{Calibration, ProtocolCosts, SCHEMA_VERSION};
 
 /// The name of the file, within the machine's folder.
-pub const COSTS_FILE: &str = "costs.json";
+pub(crate) const COSTS_FILE: &str = "costs.json";
 const COSTS: Document = Document { what: "costs", version: SCHEMA_VERSION };
 
 /// The reason why calibrated costs are unavailable. The message is one line and names the remedy.

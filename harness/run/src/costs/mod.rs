@@ -14,8 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use file::{
-    COSTS_FILE, CalibrationError, costs_path, make_room, parse, read, read_for, reason_to_replace,
-    whole_costs, write,
+    CalibrationError, costs_path, make_room, parse, read, read_for, reason_to_replace, whole_costs, write,
 };
 pub use fit::{fit, within};
 pub use machine_times::MachineTimes;

@@ -137,15 +137,6 @@ pub fn background_key(row: &ScenarioResult) -> (String, String) {
 }
 
 impl Facts {
-    /// Returns all sets of facts of a result. Without the protocol's `descriptor`, the facts include no tunables.
-    pub fn of_result(
-        row: &ScenarioResult,
-        descriptor: Option<&Descriptor>,
-        background: &Background,
-    ) -> Vec<Facts> {
-        Facts::from_row(row, descriptor, background)
-    }
-
     pub(super) fn from_row(
         row: &ScenarioResult,
         descriptor: Option<&Descriptor>,
@@ -317,20 +308,20 @@ impl Facts {
     }
 
     /// Returns the tunables with this role.
-    pub fn knobs_of(&self, role: Role) -> impl Iterator<Item = &TunableValue> {
+    pub(crate) fn knobs_of(&self, role: Role) -> impl Iterator<Item = &TunableValue> {
         self.knobs.iter().filter(move |knob| knob.role == role)
     }
 
     /// Returns the minimum response time over these links: consensus plus the round trip to the leader. Returns `None`
     /// if no delay is set, in which case the whole response time is processing.
-    pub fn response_floor_ns(&self) -> Option<f64> {
+    pub(crate) fn response_floor_ns(&self) -> Option<f64> {
         self.consensus_floor_ns.map(|floor| floor + self.client_round_trip_ns)
     }
 
     /// Estimates the bytes per second on the busiest link by dividing the traffic of the busiest sender among its
     /// links. This assumes that a replica sends equally to all peers, as leaders do. If a replica favours one peer, the
     /// estimate is too low.
-    pub fn busiest_link_bytes_per_s(&self) -> Option<f64> {
+    pub(crate) fn busiest_link_bytes_per_s(&self) -> Option<f64> {
         let links = self.replicas.checked_sub(1).filter(|&links| links > 0)? as f64;
         let seconds = self.measured_s.filter(|&seconds| seconds > 0.0)?;
         let most = self.conduct.as_ref()?.replicas.iter().map(|replica| replica.bytes).max()?;

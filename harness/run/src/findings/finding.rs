@@ -55,12 +55,12 @@ impl Finding {
     }
 
     /// Sets the impact, clamped to a share from 0 to 1.
-    pub fn impact(self, share: f64) -> Self {
+    pub(crate) fn impact(self, share: f64) -> Self {
         Finding { impact: if share.is_finite() { share.clamp(0.0, 1.0) } else { 0.0 }, ..self }
     }
 
     /// Sets the confidence.
-    pub fn confidence(self, confidence: Confidence) -> Self {
+    pub(crate) fn confidence(self, confidence: Confidence) -> Self {
         Finding { confidence, ..self }
     }
 
@@ -70,7 +70,7 @@ impl Finding {
     }
 
     /// Sets the expected effect.
-    pub fn expected(self, expected: Option<Effect>) -> Self {
+    pub(crate) fn expected(self, expected: Option<Effect>) -> Self {
         Finding { expected, ..self }
     }
 
@@ -82,7 +82,7 @@ impl Finding {
     }
 
     /// Adds functions from a profile as evidence.
-    pub fn functions(mut self, functions: &[Evidence]) -> Self {
+    pub(crate) fn functions(mut self, functions: &[Evidence]) -> Self {
         self.evidence.extend_from_slice(functions);
         self
     }
@@ -121,7 +121,7 @@ pub fn by_arithmetic(key: &Key, lower: f64, upper: f64, basis: &str) -> Option<E
 }
 
 /// Returns the best possible effect of a change. Only a trial can show how much of it is achieved.
-pub fn best_case_effect(key: &Key, ratio: f64, condition: &str) -> Option<Effect> {
+pub(crate) fn best_case_effect(key: &Key, ratio: f64, condition: &str) -> Option<Effect> {
     by_arithmetic(key, ratio, ratio, &format!("the best case, in which {condition}"))
 }
 

@@ -31,7 +31,7 @@ use rules::{
 use consensus_bench_data::results::{Bottleneck, Change, Confidence, ScenarioResult};
 
 /// Returns the bottlenecks of a result, the most severe first. If the generator fell behind, only that is reported.
-pub fn bottlenecks(row: &ScenarioResult, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
+pub(crate) fn bottlenecks(row: &ScenarioResult, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
     let mut found: Vec<Bottleneck> =
         findings(row, descriptor, &Background::default()).iter().map(Finding::bottleneck).collect();
     // The sort is stable, so findings of equal severity stay in the order of the rules.

@@ -23,7 +23,7 @@ pub struct TunableValue {
 
 /// Returns the tunables of a protocol under these settings. The list is empty if the settings are invalid for the
 /// protocol.
-pub fn knobs(descriptor: &Descriptor, values: &BTreeMap<String, f64>) -> Vec<TunableValue> {
+pub(crate) fn knobs(descriptor: &Descriptor, values: &BTreeMap<String, f64>) -> Vec<TunableValue> {
     let Ok(settings) = Settings::checked(values.clone(), descriptor) else { return Vec::new() };
     let knob = |tunable: &protocol_core::Tunable| TunableValue {
         name: tunable.name.into(),
@@ -46,7 +46,7 @@ impl TunableValue {
     }
 
     /// Returns the value in nanoseconds, or `None` if its unit is not a unit of time.
-    pub fn nanoseconds(&self) -> Option<f64> {
+    pub(crate) fn nanoseconds(&self) -> Option<f64> {
         let unit = self.name.rsplit('_').next()?;
         let scale = match unit {
             "ns" => 1.0,
@@ -60,18 +60,18 @@ impl TunableValue {
 
     /// Converts a time to this tunable's unit, rounded up and clamped to its range. Returns `None` if the unit is not a
     /// unit of time.
-    pub fn of_nanoseconds(&self, ns: f64) -> Option<f64> {
+    pub(crate) fn of_nanoseconds(&self, ns: f64) -> Option<f64> {
         let one = TunableValue { value: 1.0, ..self.clone() }.nanoseconds()?;
         Some(self.within((ns / one).ceil()))
     }
 
     /// Clamps `value` to the tunable's range.
-    pub fn within(&self, value: f64) -> f64 {
+    pub(crate) fn within(&self, value: f64) -> f64 {
         value.clamp(self.range.0, self.range.1)
     }
 
     /// Returns the change that sets this tunable to `to`.
-    pub fn change_to(&self, to: f64) -> Change {
+    pub(crate) fn change_to(&self, to: f64) -> Change {
         Change::Setting { name: self.name.clone(), from: self.value, to }
     }
 }

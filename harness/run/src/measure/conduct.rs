@@ -32,7 +32,7 @@ impl LagSums {
 
 /// The minimum times that the links allow, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct LinkTimes {
+pub(crate) struct LinkTimes {
     /// The round-trip time of the slowest link.
     pub round_trip_ns_max: f64,
     /// See [`ClusterConduct::consensus_floor_ns`].
@@ -43,7 +43,7 @@ pub struct LinkTimes {
 
 impl LinkTimes {
     /// Returns the link times of a simulated cluster with this leader.
-    pub fn of_spec(spec: &SimulationSpec, floors: &Floors, leader: Option<ReplicaId>) -> Self {
+    pub(crate) fn of_spec(spec: &SimulationSpec, floors: &Floors, leader: Option<ReplicaId>) -> Self {
         let delay = |from: usize, to: usize| spec.links[from][to].delay.as_nanos() as f64;
         let round_trip = |a: usize, b: usize| delay(a, b) + delay(b, a);
         let pairs = || (0..spec.replicas).flat_map(|a| (0..a).map(move |b| (a, b)));
@@ -70,7 +70,7 @@ impl LinkTimes {
     }
 
     /// Returns the link times of a real-time cluster, whose links are equal and whose clients are beside the leader.
-    pub fn of_scenario(scenario: &Scenario, floors: &Floors) -> Self {
+    pub(crate) fn of_scenario(scenario: &Scenario, floors: &Floors) -> Self {
         let one_way_ns = (scenario.network.delay_ms + scenario.network.jitter_ms / 2.0) * 1e6;
         LinkTimes {
             round_trip_ns_max: 2.0 * (scenario.network.delay_ms + scenario.network.jitter_ms) * 1e6,
@@ -81,7 +81,7 @@ impl LinkTimes {
 }
 
 /// Returns the cluster's behaviour between two observations.
-pub fn conduct(
+pub(crate) fn conduct(
     (before, after): (&Observation, &Observation),
     looks: &LagSums,
     timing: Timing,
@@ -111,7 +111,7 @@ pub fn conduct(
 
 /// Returns the cluster's behaviour in a real-time phase. Returns `None` if the phase has no intervals, or if the
 /// replicas have no counters and are only polled occasionally for their progress.
-pub fn conduct_of_phase(
+pub(crate) fn conduct_of_phase(
     record: &PhaseRecord,
     scenario: &Scenario,
     floors: &Floors,

@@ -8,7 +8,7 @@ use super::outage::median_metric;
 
 /// The outcome of one injection of a disk fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DiskCycle {
+pub(crate) struct DiskCycle {
     /// The counts of held and failed flushes, which prove that the fault took effect.
     pub seen: DiskSeen,
     /// Whether another replica became leader before the fault ended, or `None` if the affected replica was not the
@@ -23,7 +23,7 @@ pub struct DiskCycle {
 }
 
 /// Returns the share of cycles with each outcome, among the cycles in which that outcome was checked.
-pub fn disk_metrics(cycles: &[DiskCycle], _seed: u64) -> Vec<Metric> {
+pub(crate) fn disk_metrics(cycles: &[DiskCycle], _seed: u64) -> Vec<Metric> {
     let witness = |key: &Key, of: fn(&DiskCycle) -> u64| {
         let counts: Vec<f64> = cycles.iter().map(|cycle| of(cycle) as f64).collect();
         (!counts.is_empty()).then(|| median_metric(key, counts))
@@ -42,7 +42,7 @@ pub fn disk_metrics(cycles: &[DiskCycle], _seed: u64) -> Vec<Metric> {
 }
 
 /// Returns the shares of outcomes in virtual time, over all seeds.
-pub fn virtual_disk_metrics(cycles: &[DiskCycle]) -> Vec<Metric> {
+pub(crate) fn virtual_disk_metrics(cycles: &[DiskCycle]) -> Vec<Metric> {
     let shares = [
         share(cycles, metric::REPLACED_SHARE, |cycle| cycle.replaced),
         share(cycles, metric::STOPPED_SHARE, |cycle| Some(cycle.stopped)),

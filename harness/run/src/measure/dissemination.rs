@@ -9,7 +9,7 @@ use super::exact::ExactRecord;
 
 /// The measurements of a cluster in which some replicas crashed and restarted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Churn {
+pub(crate) struct Churn {
     /// The time from the crash until every live replica had detected all crashed replicas. It is `None` without a
     /// failure detector, or if detection took too long.
     pub detection_ns: Option<u64>,
@@ -21,7 +21,7 @@ pub struct Churn {
 }
 
 /// Returns the dissemination metrics of one combination, which supplement the common metrics.
-pub fn dissemination_metrics(record: &ExactRecord, churn: Option<Churn>) -> Vec<Metric> {
+pub(crate) fn dissemination_metrics(record: &ExactRecord, churn: Option<Churn>) -> Vec<Metric> {
     let mut metrics = Vec::new();
     let [half, most, nearly_all, all] = &record.latencies.spread;
     for (times, p50, p99) in [

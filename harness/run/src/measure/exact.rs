@@ -13,7 +13,7 @@ use crate::resources::ThreadHeapCounts;
 const MIN_SIZES_FOR_FIT: usize = 3;
 
 /// The raw counts of one combination.
-pub struct ExactRecord<'a> {
+pub(crate) struct ExactRecord<'a> {
     /// The latencies of the measured commands.
     pub latencies: &'a Latencies,
     /// The cluster's state before the first measured command.
@@ -33,7 +33,7 @@ pub struct ExactRecord<'a> {
 }
 
 /// Returns the metrics of one combination.
-pub fn exact_metrics(record: &ExactRecord) -> Vec<Metric> {
+pub(crate) fn exact_metrics(record: &ExactRecord) -> Vec<Metric> {
     exact_metrics_per(record, record.latencies.requests.counts.answered)
 }
 
@@ -127,7 +127,7 @@ fn with_floor_ratio(key: &Key, value: f64, floor: f64) -> Vec<Metric> {
 ///
 /// Messages are counted per batch, because their number does not depend on the batch size. Bytes are counted per
 /// commit. Open loops are skipped: they have no client count, and different rates are different loads.
-pub fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec<GrowthFit> {
+pub(crate) fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec<GrowthFit> {
     let cells = || cells.iter().filter(|cell| cell.offered_per_s.is_none());
     let mut groups: Vec<(&str, usize)> = Vec::new();
     for cell in cells() {
@@ -172,7 +172,7 @@ pub fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec
 }
 
 /// Returns the exponents as metrics.
-pub fn growth_metrics(fits: &[GrowthFit], places: &Places) -> impl Iterator<Item = Metric> {
+pub(crate) fn growth_metrics(fits: &[GrowthFit], places: &Places) -> impl Iterator<Item = Metric> {
     fits.iter().map(|fit| Metric {
         n: fit.sizes as u64,
         ..Metric::exact(&metric::growth_key(fit, places), fit.exponent)
@@ -306,8 +306,10 @@ mod tests {
         };
         let cells = [cell(3, 1), cell(3, 64), cell(5, 1), cell(5, 64), cell(9, 64)];
         let fits = growth_fits(&cells, |n| Floors::without_cryptography(n as f64, 2.0));
+        let name_of =
+            |fit| metric::growth_key(fit, &Places::of_topologies([("lan", "lan".into())])).to_string();
         let found: Vec<_> =
-            fits.iter().map(|fit| (fit.name(), fit.sizes, fit.exponent, fit.floor_exponent)).collect();
+            fits.iter().map(|fit| (name_of(fit), fit.sizes, fit.exponent, fit.floor_exponent)).collect();
         assert_eq!(
             found,
             [

@@ -9,7 +9,7 @@ use hdrhistogram::Histogram;
 use super::{PhaseTotals, RESAMPLES, quantile_of_blocks};
 
 /// Returns the detailed latency metrics of a phase, which supplement the metrics of every phase.
-pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
+pub(crate) fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
     let phase = PhaseTotals { record, seed };
     let responses: Vec<_> = record.windows().map(|window| &window.requests.response).collect();
     let mut metrics = distribution(&responses, Variant::Plain, seed);

@@ -19,28 +19,29 @@ use hdrhistogram::Histogram;
 use protocol_core::{Counters, Floors, MessageKind};
 
 pub(crate) use changes::{ProcedureCosts, procedure_floor, procedure_metrics, transfer_floor};
-pub use conduct::{LagSums, LinkTimes, conduct, conduct_of_phase};
+pub use conduct::LagSums;
+pub(crate) use conduct::conduct_of_phase;
+pub(crate) use conduct::{LinkTimes, conduct};
 pub use consensus_bench_data::results::OF;
+pub use consensus_bench_data::threshold::ACHIEVED_AT_LEAST;
 use consensus_bench_data::threshold::run_delay_warning;
-pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST};
-pub use disks::{DiskCycle, disk_metrics, virtual_disk_metrics};
-pub use dissemination::{Churn, dissemination_metrics};
-pub use exact::{ExactRecord, exact_metrics, growth_fits, growth_metrics};
+pub(crate) use disks::{DiskCycle, disk_metrics, virtual_disk_metrics};
+pub(crate) use dissemination::{Churn, dissemination_metrics};
+pub(crate) use exact::{ExactRecord, exact_metrics};
 pub(crate) use exact::{closed_loop_metrics, message_variant_metrics};
+pub(crate) use exact::{growth_fits, growth_metrics};
 pub(crate) use generators::{GeneratorRecord, names as generator_names};
-pub use latency::latency_metrics;
+pub(crate) use latency::latency_metrics;
 pub(crate) use latency::latency_metrics_outside_stalls;
 pub(crate) use outage::{
-    CyclePeriods, before_fault, fault_cycle_with_periods, longest_gap_before, longest_outage, p99_ns,
-    restart_metric,
+    CyclePeriods, before_fault, fault_cycle, longest_gap_before, longest_outage, p99_ns, restart_metric,
 };
-pub use outage::{
-    FaultMarks, Succession, fault_cycle, fault_metrics, fault_metrics_of_scenario, keep_one_timeline,
-    read_metrics, succession_metrics,
-};
+pub(crate) use outage::{FaultMarks, Succession, keep_one_timeline, read_metrics, succession_metrics};
+pub use outage::{fault_metrics, fault_metrics_of_scenario};
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
 pub(crate) use reads::{read_write_metrics, remove_floor_ratios};
-pub use target::{derived_metrics, generator_kept_up, meets_target, outlasted_stress, overloaded_ns};
+pub(crate) use target::derived_metrics;
+pub use target::{generator_kept_up, meets_target, outlasted_stress, overloaded_ns};
 pub use virtual_faults::virtual_fault_metrics;
 pub use virtual_window::Latencies;
 

@@ -22,15 +22,13 @@ const MAX_BINS: u64 = 1_000;
 
 /// The key times of one cycle, in nanoseconds since the load's epoch.
 #[derive(Clone, Debug)]
-pub struct FaultMarks {
+pub(crate) struct FaultMarks {
     /// The affected replicas.
     pub replicas: Vec<u32>,
     /// The start of the undisturbed period.
     pub calm_ns: u64,
     /// The time just before the fault was injected.
     pub fault_ns: u64,
-    /// The time from which the fault was fully in force.
-    pub held_ns: u64,
     /// The time just before the fault was lifted.
     pub end_ns: u64,
     /// The time at which the fault was completely over.
@@ -55,21 +53,8 @@ pub(crate) struct CyclePeriods {
     pub(crate) in_force: Vec<Range<u64>>,
 }
 
-/// Computes the numbers of a cycle with one fault. `trace` holds the ends of requests in chronological order.
-pub fn fault_cycle(trace: &[RequestEnd], marks: &FaultMarks) -> FaultCycle {
-    // If the cluster cannot serve during the fault, recovery is timed from the fault's end.
-    let since_ns = if marks.tolerated { marks.fault_ns } else { marks.end_ns };
-    let [during, in_force] =
-        [marks.fault_ns, marks.held_ns].map(|from| Vec::from_iter(Some(from..marks.end_ns)));
-    fault_cycle_with_periods(trace, marks, &CyclePeriods { since_ns, during, in_force })
-}
-
-/// Computes the numbers of a cycle with any number of events.
-pub(crate) fn fault_cycle_with_periods(
-    trace: &[RequestEnd],
-    marks: &FaultMarks,
-    periods: &CyclePeriods,
-) -> FaultCycle {
+/// Computes the numbers of a cycle with any number of events. `trace` holds the ends of requests in chronological order.
+pub(crate) fn fault_cycle(trace: &[RequestEnd], marks: &FaultMarks, periods: &CyclePeriods) -> FaultCycle {
     let cycle = CycleTrace::new(trace, marks);
     let since = periods.since_ns;
     let outage = cycle.longest_gap();
@@ -116,7 +101,7 @@ pub(crate) fn longest_outage(trace: &[RequestEnd], marks: &FaultMarks) -> Range<
 
 /// Removes the timelines of all cycles except the cycle with the median outage. There may be a thousand cycles, and
 /// their charts would look alike.
-pub fn keep_one_timeline(cycles: &mut [FaultCycle]) {
+pub(crate) fn keep_one_timeline(cycles: &mut [FaultCycle]) {
     let mut by_outage: Vec<usize> = (0..cycles.len()).collect();
     by_outage.sort_by_key(|&index| cycles[index].unavailability_ns);
     let middle = by_outage.get(by_outage.len().saturating_sub(1) / 2).copied();
@@ -270,7 +255,7 @@ pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, _seed: u64) -> Vec<
 }
 
 /// Returns the outage metrics of reads, for runs whose other metrics describe writes.
-pub fn read_metrics(cycles: &[FaultCycle], _seed: u64) -> Vec<Metric> {
+pub(crate) fn read_metrics(cycles: &[FaultCycle], _seed: u64) -> Vec<Metric> {
     let median_of = |key: &Key, of: fn(&FaultCycle) -> u64| {
         median_metric(key, cycles.iter().map(|cycle| of(cycle) as f64).collect())
     };
@@ -285,7 +270,7 @@ pub fn read_metrics(cycles: &[FaultCycle], _seed: u64) -> Vec<Metric> {
 /// The times at which other replicas took over from an affected leader. They count from the fault, and are `None`
 /// unless observed while the fault lasted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Succession {
+pub(crate) struct Succession {
     /// The time until replicas entered a new term, which shows that they had detected the fault.
     pub new_term_ns: Option<u64>,
     /// The time until another replica was the leader.
@@ -293,7 +278,7 @@ pub struct Succession {
 }
 
 /// Returns the medians of the observed succession times, with their confidence intervals or ranges.
-pub fn succession_metrics(seen: &[Succession], _seed: u64) -> Vec<Metric> {
+pub(crate) fn succession_metrics(seen: &[Succession], _seed: u64) -> Vec<Metric> {
     let times = |of: fn(&Succession) -> Option<u64>| seen.iter().filter_map(of).map(|ns| ns as f64).collect();
     let all = [
         (metric::NEW_TERM_NS, times(|one| one.new_term_ns)),
@@ -361,12 +346,19 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
+    /// Computes a cycle with one fault, which is fully in force after a millisecond.
+    fn single_fault(trace: &[RequestEnd], marks: &FaultMarks) -> FaultCycle {
+        let since_ns = if marks.tolerated { marks.fault_ns } else { marks.end_ns };
+        let [during, in_force] =
+            [0, MS].map(|delay| Vec::from_iter(Some(marks.fault_ns + delay..marks.end_ns)));
+        fault_cycle(trace, marks, &CyclePeriods { since_ns, during, in_force })
+    }
+
     fn marks(tolerated: bool) -> FaultMarks {
         FaultMarks {
             replicas: vec![0],
             calm_ns: 1_000 * MS,
             fault_ns: 2_000 * MS,
-            held_ns: 2_001 * MS,
             end_ns: 3_000 * MS,
             ended_ns: 3_002 * MS,
             watched_ns: 4_000 * MS,
@@ -397,7 +389,7 @@ mod tests {
 
     #[test]
     fn an_outage_shows_in_every_number() {
-        let cycle = fault_cycle(&trace(2_000..2_300), &marks(true));
+        let cycle = single_fault(&trace(2_000..2_300), &marks(true));
         assert_eq!(cycle.rate_before_per_s, 1_000.0);
         // The last answer before the outage came at 2,000 ms, and the first after it at 2,300.5 ms.
         assert_eq!(cycle.unavailability_ns, 300 * MS + MS / 2);
@@ -414,12 +406,12 @@ mod tests {
         let request =
             |ms: u64| RequestEnd::answered(ms * MS, (ms + if ms.is_multiple_of(70) { 500 } else { 1 }) * MS);
         let trace: Vec<RequestEnd> = (500..4_500).map(request).collect();
-        assert_eq!(fault_cycle(&trace, &marks(true)).p99_before_ns, 500 * MS);
+        assert_eq!(single_fault(&trace, &marks(true)).p99_before_ns, 500 * MS);
     }
 
     #[test]
     fn without_an_outage_there_is_nothing_to_recover_from() {
-        let cycle = fault_cycle(&trace(0..0), &marks(true));
+        let cycle = single_fault(&trace(0..0), &marks(true));
         assert_eq!((cycle.unavailability_ns, cycle.first_commit_ns), (MS, Some(MS)));
         assert_eq!(cycle.recovered_ns, Some(MS));
         assert!(cycle.backlog_drain_ns.unwrap() <= MS);
@@ -429,7 +421,7 @@ mod tests {
     fn a_cluster_that_never_comes_back_has_no_recovery() {
         let mut lost = trace(0..0);
         lost.retain(|one| one.ended_ns <= 2_000 * MS);
-        let cycle = fault_cycle(&lost, &marks(true));
+        let cycle = single_fault(&lost, &marks(true));
         assert_eq!((cycle.first_commit_ns, cycle.recovered_ns, cycle.backlog_drain_ns), (None, None, None));
         assert_eq!(cycle.unavailability_ns, 2_000 * MS);
         let metrics = fault_metrics(&[cycle], true, 1);
@@ -438,16 +430,16 @@ mod tests {
 
     #[test]
     fn untolerated_fault_times_recovery_from_its_end_and_counts_answers() {
-        let honest = fault_cycle(&trace(2_000..3_100), &marks(false));
+        let honest = single_fault(&trace(2_000..3_100), &marks(false));
         assert_eq!((honest.acknowledged_during, honest.first_commit_ns), (0, Some(100 * MS + MS / 2)));
-        let violating = fault_cycle(&trace(0..0), &marks(false));
+        let violating = single_fault(&trace(0..0), &marks(false));
         // These requests were due from 2,001 ms on, and answered before 3,000 ms.
         assert_eq!(violating.acknowledged_during, 998);
     }
 
     #[test]
     fn outage_appears_as_empty_bins_after_the_fault() {
-        let cycle = fault_cycle(&trace(2_000..2_300), &marks(true));
+        let cycle = single_fault(&trace(2_000..2_300), &marks(true));
         let timeline = cycle.timeline.unwrap();
         assert_eq!((timeline.from_s, timeline.bin_s), (-1.0, 0.02));
         assert_eq!(timeline.commits.len(), 150);
@@ -463,7 +455,7 @@ mod tests {
 
     #[test]
     fn only_the_median_outage_keeps_its_timeline() {
-        let of = |outage: u64| fault_cycle(&trace(2_000..2_000 + outage), &marks(true));
+        let of = |outage: u64| single_fault(&trace(2_000..2_000 + outage), &marks(true));
         let mut cycles = vec![of(500), of(100), of(300), of(400)];
         keep_one_timeline(&mut cycles);
         let kept: Vec<bool> = cycles.iter().map(|cycle| cycle.timeline.is_some()).collect();
@@ -473,7 +465,7 @@ mod tests {
 
     #[test]
     fn medians_skip_missing_values_and_report_the_count() {
-        let whole = fault_cycle(&trace(2_000..2_300), &marks(true));
+        let whole = single_fault(&trace(2_000..2_300), &marks(true));
         let never = FaultCycle { first_commit_ns: None, ..whole.clone() };
         let metrics = fault_metrics(&[whole.clone(), never, whole], true, 1);
         let first = metrics.iter().find(|metric| metric.key.name() == "first_commit_ns").unwrap();
@@ -484,7 +476,7 @@ mod tests {
     fn successful_reads_do_not_hide_a_write_outage() {
         let writes = trace(2_000..2_300);
         let reads = trace(0..0);
-        let of = |ends: &[RequestEnd]| fault_cycle(ends, &marks(true));
+        let of = |ends: &[RequestEnd]| single_fault(ends, &marks(true));
         let beside = read_metrics(&[of(&reads)], 1);
         let named: Vec<(&str, f64)> = beside.iter().map(|metric| (metric.key.name(), metric.value)).collect();
         assert_eq!(named, [("reads_unavailability_ns", 1e6), ("reads_failed_requests", 0.0)]);

@@ -17,7 +17,11 @@ const SETTLED_TAIL_DIVISOR: usize = 4;
 const STEADY_P99_QUANTILE: f64 = 0.9;
 
 /// Adds the metrics that depend on several phases: the throughput summary, the breaking point and the recovery time.
-pub fn derived_metrics(scenario: &Scenario, knee: Option<(Knee, Vec<CurvePoint>)>, row: &mut ScenarioResult) {
+pub(crate) fn derived_metrics(
+    scenario: &Scenario,
+    knee: Option<(Knee, Vec<CurvePoint>)>,
+    row: &mut ScenarioResult,
+) {
     if let Some((knee, curve)) = knee {
         let intervals: Vec<Interval> = row.measured_intervals().copied().collect();
         let summary = throughput_summary(&intervals, &scenario.target, knee, curve);

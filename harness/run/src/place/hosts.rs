@@ -11,7 +11,7 @@ use protocol_live::HostSpec;
 use super::Place;
 
 /// The environment variable that lists the hosts, for places that need a list.
-pub const HOSTS: &str = "CONSENSUS_BENCH_HOSTS";
+pub(crate) const HOSTS: &str = "CONSENSUS_BENCH_HOSTS";
 /// The environment variable with this program's path on the hosts, if it differs from the local path.
 const REMOTE_PROGRAM: &str = "CONSENSUS_BENCH_REMOTE_PROGRAM";
 /// The time in which ssh, Slurm or Kubernetes must tell the name or the address of a host.

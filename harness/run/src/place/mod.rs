@@ -21,7 +21,7 @@ use serde_json::json;
 pub use consensus_bench_data::scenario::Place;
 pub use consensus_bench_process::child::PROGRAMS;
 
-pub use hosts::HOSTS;
+pub(crate) use hosts::HOSTS;
 pub use protocol_live::{Heard, Overheard, Unknown};
 
 /// The environment variable that holds this program's original arguments as JSON, after it has consumed some of them
@@ -52,7 +52,6 @@ pub fn typed_arguments() -> Vec<String> {
 }
 
 /// Re-executes this program in place of this process. Returns only on failure, with the reason.
-#[doc(hidden)]
 pub fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsString>) -> String {
     consensus_bench_process::printed::restore();
     let error = match std::env::current_exe() {
@@ -120,24 +119,14 @@ pub fn core_of(protocol: &dyn Protocol) -> Option<&'static str> {
     Server::behind(protocol)?.core()
 }
 
-/// Observes the clients of a server, as [`Server::overhear`] does. Returns `None` if the protocol is not a server.
+/// Observes the clients of a server, and also returns the requests that were not understood.
 pub fn overhear(
     protocol: &dyn Protocol,
     (port, server): (u16, &str),
     ready: impl FnOnce(SocketAddr),
     is_over: impl Fn() -> bool,
-) -> Option<io::Result<Overheard>> {
-    Some(overhear_all(protocol, (port, server), ready, is_over)?.map(|(understood, _)| understood))
-}
-
-/// Observes the clients of a server, and also returns the requests that were not understood.
-pub fn overhear_all(
-    protocol: &dyn Protocol,
-    (port, server): (u16, &str),
-    ready: impl FnOnce(SocketAddr),
-    is_over: impl Fn() -> bool,
 ) -> Option<io::Result<(Overheard, Unknown)>> {
-    Some(Server::behind(protocol)?.overhear_all(port, server, ready, is_over))
+    Some(Server::behind(protocol)?.overhear(port, server, ready, is_over))
 }
 
 /// Returns the agent that starts this program on a host and sends it `question`.

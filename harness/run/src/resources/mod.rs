@@ -14,12 +14,13 @@ pub use consensus_bench_load::resources::{
 };
 pub use resident::keep_free_pages;
 pub(crate) use resident::{resident_bytes_in_use, use_small_pages, without_resident_memory};
-pub use sampler::Sampler;
-pub use summary::{MemoryGrowth, memory_growth, resource_metrics, within};
+pub(crate) use sampler::Sampler;
+pub use summary::within;
+pub(crate) use summary::{memory_growth, resource_metrics};
 
 /// The name of the cluster's thread.
-pub const CLUSTER_THREAD: &str = "cluster";
+pub(crate) const CLUSTER_THREAD: &str = "cluster";
 /// The name of the load generator's thread.
-pub const GENERATOR_THREAD: &str = "load";
+pub(crate) const GENERATOR_THREAD: &str = "load";
 /// The name of the sampler's thread.
-pub const SAMPLER_THREAD: &str = "sampler";
+pub(crate) const SAMPLER_THREAD: &str = "sampler";

@@ -24,37 +24,26 @@ const MAX_READINGS: usize = 1_000;
 /// readings of the system count neither as CPU time of the process nor as use of the heap, so it adds only a few
 /// allocations per sample, most of them in the caller's `totals`. If it is dropped without `stop`, its thread ends and the samples are lost.
 #[derive(Debug)]
-pub struct Sampler {
+pub(crate) struct Sampler {
     stop: SyncSender<()>,
     thread: JoinHandle<Vec<ResourceSample>>,
 }
 
 impl Sampler {
-    /// Starts sampling every `interval`. Sample times are seconds since `epoch`. `totals` returns the summed counters
-    /// of all replicas, as [`Observation::total`](protocol_core::Observation::total) does.
-    ///
-    /// Fails if the thread cannot be spawned.
-    pub fn start(
-        epoch: Instant,
-        interval: Duration,
-        totals: impl Fn() -> Counters + Send + 'static,
-    ) -> std::io::Result<Sampler> {
-        Self::start_with(epoch, interval, move || (totals(), Vec::new(), Vec::new()))
-    }
-
     /// Starts sampling a cluster. If its replicas are separate processes, their usage is sampled instead of this
     /// process's.
-    pub fn of_cluster(
+    pub(crate) fn of_cluster(
         epoch: Instant,
         interval: Duration,
         cluster: Arc<dyn Cluster>,
     ) -> std::io::Result<Sampler> {
-        Self::start_with(epoch, interval, move || {
+        Self::start(epoch, interval, move || {
             (cluster.observe().total(), cluster.processes(), cluster.host_use())
         })
     }
 
-    fn start_with(
+    /// Starts sampling every `interval`. Sample times are seconds since `epoch`. Fails if the thread cannot be spawned.
+    fn start(
         epoch: Instant,
         interval: Duration,
         ask: impl Fn() -> ClusterUsage + Send + 'static,
@@ -89,7 +78,7 @@ impl Sampler {
     /// # Panics
     ///
     /// Panics if `totals` panicked.
-    pub fn stop(self) -> Vec<ResourceSample> {
+    pub(crate) fn stop(self) -> Vec<ResourceSample> {
         drop(self.stop);
         self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
@@ -138,7 +127,9 @@ mod tests {
         let totals = move || Counters { syncs: counted.load(SeqCst), ..Counters::default() };
         let epoch = Instant::now();
         let before_ns = process_cpu_ns().unwrap();
-        let sampler = Sampler::start(epoch, Duration::from_millis(1), totals).unwrap();
+        let sampler =
+            Sampler::start(epoch, Duration::from_millis(1), move || (totals(), Vec::new(), Vec::new()))
+                .unwrap();
         for _ in 0..10 {
             let start = CpuTimes::now().unwrap();
             while (CpuTimes::now().unwrap() - start).thread_ns < 1_000_000 {}
@@ -170,7 +161,10 @@ mod tests {
             assert_eq!(looks.fetch_add(1, SeqCst), 0, "this panic is on purpose");
             Counters::default()
         };
-        let sampler = Sampler::start(Instant::now(), Duration::from_millis(1), totals).unwrap();
+        let sampler = Sampler::start(Instant::now(), Duration::from_millis(1), move || {
+            (totals(), Vec::new(), Vec::new())
+        })
+        .unwrap();
         let stopped = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| sampler.stop()));
         assert!(stopped.is_err());
     }

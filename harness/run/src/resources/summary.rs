@@ -26,7 +26,7 @@ pub fn within(samples: &[ResourceSample], from_s: f64, until_s: f64) -> &[Resour
 
 /// Returns a phase's resource metrics. Rates and shares are time-weighted means with bootstrap intervals over blocks,
 /// and levels are the highest sample. Values that the system does not report are omitted.
-pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
+pub(crate) fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
     let phase = PhaseSamples { samples, seed };
     let thread = |name: &'static str| move |sample: &ResourceSample| sample.cpu_threads.get(name).copied();
     let rate = |of: fn(&ResourceSample) -> f64| move |sample: &ResourceSample| Some(of(sample));
@@ -65,7 +65,7 @@ pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
 
 /// The growth rate of memory.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct MemoryGrowth {
+pub(crate) struct MemoryGrowth {
     /// The measured level: the heap if it is counted, and resident memory otherwise.
     pub of: MemoryLevel,
     /// The growth in bytes per second, with its 95 % interval.
@@ -74,7 +74,7 @@ pub struct MemoryGrowth {
 
 /// Returns the growth rate of memory as the Theil–Sen slope through the block means, or `None` with fewer than two
 /// blocks. It includes a protocol's in-memory logs and the data that the harness keeps to check them.
-pub fn memory_growth(samples: &[ResourceSample]) -> Option<MemoryGrowth> {
+pub(crate) fn memory_growth(samples: &[ResourceSample]) -> Option<MemoryGrowth> {
     let slope = |level: fn(&ResourceSample) -> Option<u64>| -> Option<Estimate> {
         let points: Option<Vec<(f64, f64)>> = blocks(samples).map(|block| mean_point(block, level)).collect();
         theil_sen(&points?)

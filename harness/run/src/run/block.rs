@@ -12,7 +12,7 @@ use consensus_bench_load::progress::Progress;
 use consensus_bench_stats::median;
 use protocol_core::ProcessUse;
 
-pub use super::check_operations;
+pub(crate) use super::check_operations;
 use super::{ClosedStage, RunError, complete};
 use crate::job::Job;
 use crate::measured_part::measured_part;

@@ -85,7 +85,7 @@ impl Job {
     }
 
     /// Runs the job's load phases or its fixed work, taking turns with other loads.
-    pub fn run_in_turns(
+    pub(crate) fn run_in_turns(
         &self,
         folder: &Path,
         turns: Box<dyn Turns + Send>,

@@ -29,10 +29,10 @@ use thiserror::Error;
 pub use events::bears_faults;
 pub use live::{LiveInterval, LivePlan, LiveRecord, LiveStep, live_real, live_virtual};
 pub use real_time::capacity::estimate as estimate_capacity;
-pub use real_time::check_operations;
+pub(crate) use real_time::check_operations;
 pub(crate) use real_time::open;
 pub(crate) use real_time::own_memory;
-pub use real_time::{ClosedStage, GeneratorPart, RunningLoad, Stage, await_first_commit};
+pub use real_time::{ClosedStage, GeneratorPart, RunningLoad, Stage};
 pub use virtual_time::{
     COUNTED_FUNCTION, CountedCommits, CountedHeap, StopReason, VirtualCluster, VirtualOpenLoop,
     VirtualRecord, count_commits, isolated, simulate, simulation_spec, stoppable, time_limit, uninterrupted,
@@ -117,7 +117,7 @@ pub enum RunError {
 
 impl Job {
     /// Returns the launch specification, with the logs, if any, in `folder`.
-    pub fn launch_spec(&self, scenario: &Scenario, folder: &Path) -> Result<LaunchSpec, RunError> {
+    pub(crate) fn launch_spec(&self, scenario: &Scenario, folder: &Path) -> Result<LaunchSpec, RunError> {
         let storage = match scenario.storage {
             StorageConfig::Memory => StorageSpec::Memory,
             StorageConfig::Wal => StorageSpec::Wal { folder: folder.into() },
@@ -135,7 +135,7 @@ impl Job {
 
     /// Checks the settings for a cluster of `replicas`, and returns them with the failure-detection timing that results
     /// from applying them to the scenario's.
-    pub fn settings_in_force(
+    pub(crate) fn settings_in_force(
         &self,
         replicas: usize,
         scenario: Timing,
@@ -216,7 +216,7 @@ impl Job {
     }
 
     /// Returns the time after which the load phases count as hung.
-    pub fn longest(&self) -> Duration {
+    pub(crate) fn longest(&self) -> Duration {
         real_time::phases::limit(self)
     }
 

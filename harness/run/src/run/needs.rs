@@ -88,12 +88,6 @@ impl Needs {
 }
 
 impl Job {
-    /// Estimates the job's needs, with logs in `folder`. Returns an error that names the resource if this process has
-    /// too little of it. The needs of many groups are estimated by starting a few.
-    pub fn needs(&self, folder: &Path) -> Result<Needs, String> {
-        self.needs_among(1, folder)
-    }
-
     /// Estimates the needs of one of `rows` jobs whose clusters exist at once.
     pub(crate) fn needs_among(&self, rows: usize, folder: &Path) -> Result<Needs, String> {
         let logs = &mut Logs::of(self, rows);

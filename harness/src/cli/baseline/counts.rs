@@ -168,8 +168,8 @@ mod tests {
     use std::sync::Arc;
     use std::time::Instant;
 
+    use consensus_bench_gate::gate::count_rows;
     use consensus_bench_gate::gate::policy::Policy;
-    use consensus_bench_gate::gate::{built_in_scenarios, count_rows};
     use consensus_bench_run::run::stoppable;
 
     use super::toy::{Slip, WithSlip};
@@ -228,8 +228,7 @@ mod tests {
 
     #[test]
     fn row_skipped_by_time_limit_keeps_its_committed_counts() {
-        let scenarios =
-            built_in_scenarios(&Policy::parse(Path::new("policy.toml"), POLICY).unwrap().exact).unwrap();
+        let scenarios = counted_scenarios(&Policy::parse(Path::new("policy.toml"), POLICY).unwrap()).unwrap();
         let suite = suite().select(&["good".into()]).unwrap();
         let counted = |limit| {
             stoppable(limit, || Counts::from(count_rows(&suite, &scenarios, |_| {}).unwrap())).unwrap()

@@ -27,11 +27,6 @@ impl Table {
 }
 
 impl Cell {
-    /// Renders the cell as Markdown on one line, for use in a table or in a sentence.
-    pub fn inline_markdown(&self) -> String {
-        self.markdown(" ")
-    }
-
     fn markdown(&self, line_break: &str) -> String {
         let text = self.text.lines().map(markdown_text).collect::<Vec<_>>().join(line_break);
         // Nothing can be escaped within backticks.

@@ -12,7 +12,7 @@ impl Table {
         self.render_groups(printable, |rows| lines_of(&self.to_comfy_table(rows))).join("\n")
     }
 
-    fn to_comfy_table(&self, rows: &[&[Cell]]) -> comfy_table::Table {
+    pub(crate) fn to_comfy_table(&self, rows: &[&[Cell]]) -> comfy_table::Table {
         let text = |cell: &Cell| cell.text.split('\n').map(printable).collect::<Vec<_>>().join("\n");
         let mut table = comfy_table::Table::new();
         // Ignore the terminal's width and colours, so that a table looks the same in a file.
@@ -41,14 +41,8 @@ impl Table {
     }
 }
 
-/// Returns an empty `comfy_table` table in this crate's style, for programs that fill it themselves. [`Table`] serves
-/// the same purpose, and can also be rendered as HTML and Markdown.
-pub fn empty_table(heads: &[&str], rules: bool) -> comfy_table::Table {
-    Table::new(heads).ruled(rules).to_comfy_table(&[])
-}
-
 /// Renders a `comfy_table` table without trailing spaces, at most [as wide as the terminal](crate::fit_terminal).
-pub fn lines_of(table: &comfy_table::Table) -> String {
+pub(crate) fn lines_of(table: &comfy_table::Table) -> String {
     let parts = fit_to_terminal(table);
     let lines = parts.iter().flat_map(comfy_table::Table::lines);
     lines.map(|line| printable(line.trim_end())).collect::<Vec<_>>().join("\n")

@@ -14,7 +14,7 @@ use consensus_bench_compare::{ExactValues, compare_exact};
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::{files, topology};
 use consensus_bench_exchange::import;
-use consensus_bench_exchange::import::{Imported, SuppliedDetails};
+use consensus_bench_exchange::import::{Imported, Options};
 use consensus_bench_gate::gate::policy::Policy;
 use consensus_bench_gate::noise::Noise;
 use consensus_bench_run::safety::transactions::IsolationLevel;
@@ -92,7 +92,7 @@ pub fn imported(bytes: &[u8]) -> bool {
         import::parse(
             Path::new(FILE),
             text,
-            &SuppliedDetails { name: None, ns_per_unit: 1.0, promise: IsolationLevel::StrictlySerializable },
+            &Options { promise: IsolationLevel::StrictlySerializable, ..Options::default() },
         ),
         again,
     )

@@ -19,7 +19,7 @@ use consensus_bench_profile::{
 use consensus_bench_table::quantity;
 
 /// The share of the CPU time from which a function is reported.
-pub const WORTH_A_LOOK: f64 = 0.05;
+pub(crate) const WORTH_A_LOOK: f64 = 0.05;
 /// A function of the library is also reported from this share of the library's own time, if it has `MIN_SAMPLES`.
 const MIN_SHARE_OF_LIBRARY: f64 = 0.05;
 const MIN_SAMPLES: u64 = 10;
@@ -108,17 +108,6 @@ impl ReadProfile {
             || place.alone.samples >= MIN_SAMPLES
                 && of_library.is_some_and(|all| share >= MIN_SHARE_OF_LIBRARY * all)
     }
-}
-
-/// Returns recommendations for the functions in a profile that are worth changing, the most promising first.
-pub fn of_profile(profile: &Attribution, places: &FunctionCosts, source: &str) -> Vec<Recommendation> {
-    of_profiles(&[ReadProfile {
-        profile: profile.clone(),
-        places: places.clone(),
-        owners: Owners::default(),
-        temporary: BTreeMap::new(),
-        source: source.into(),
-    }])
 }
 
 /// Returns recommendations from the profiles of one protocol. The library's functions come first, and each function is named
@@ -341,7 +330,7 @@ pub fn in_a_line(
 }
 
 /// Returns the name by which evidence refers to a profile.
-pub fn source(files: &ProfileFiles, profile: &Attribution) -> String {
+pub(crate) fn source(files: &ProfileFiles, profile: &Attribution) -> String {
     let run = files.folder.parent().and_then(std::path::Path::file_name).unwrap_or_default();
     let disturbed = if profile.disturbed.is_empty() { "" } else { ", disturbed" };
     format!("profile {}{disturbed}", run.to_string_lossy())

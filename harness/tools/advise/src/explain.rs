@@ -40,14 +40,14 @@ const PAGES: [(&str, &str); 35] = [
 ];
 
 /// Returns a rule's page as Markdown.
-pub fn page(rule: &str) -> Option<&'static str> {
+pub(crate) fn page(rule: &str) -> Option<&'static str> {
     // Stored advice may have the rule's other name.
     let rule = if rule == "computed-again" { "hashing-heavy" } else { rule };
     PAGES.iter().find(|(name, _)| *name == rule).map(|(_, page)| *page)
 }
 
 /// Returns all rules that have a page, each with the page's first sentence.
-pub fn pages() -> impl Iterator<Item = (&'static str, &'static str)> {
+pub(crate) fn pages() -> impl Iterator<Item = (&'static str, &'static str)> {
     PAGES.into_iter().map(|(name, page)| {
         let body = page.lines().skip(1).find(|line| !line.is_empty()).unwrap_or_default();
         (name, body)

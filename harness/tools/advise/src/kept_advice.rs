@@ -26,7 +26,7 @@ const MIN_EARLIER_RUNS: usize = 3;
 const MAX_EARLIER_RUNS: u32 = 20;
 
 /// The name of the file with a run's advice, in the run's folder.
-pub const ADVICE_FILE: &str = "advice.json";
+pub(crate) const ADVICE_FILE: &str = "advice.json";
 
 const ADVICE_DOCUMENT: Document = Document { what: "advice on a run", version: 1 };
 

@@ -13,7 +13,7 @@ use consensus_bench_run::findings::{CONNECTIONS, PROXY, UNBATCHED};
 /// The name of the evidence that holds a function's share of the CPU time.
 pub const CPU_SHARE: &str = "share of the CPU time, with the libraries that it uses";
 /// The name prefix of the evidence that holds the share of a kind of work in a function's time.
-pub const WORK_SHARE_PREFIX: &str = "share of that spent on ";
+pub(crate) const WORK_SHARE_PREFIX: &str = "share of that spent on ";
 
 /// The name of the evidence whose source is the published crate that a function is in.
 pub(crate) const IN_PUBLISHED_CRATE: &str = "share of that in a crate from a registry or from git";
@@ -84,7 +84,7 @@ pub fn is_from_trial(seen: &Evidence) -> bool {
 }
 
 /// Withdraws a verdict that is based on disturbed blocks, which stored advice may contain.
-pub fn without_disturbed_verdict(status: Status) -> Status {
+pub(crate) fn without_disturbed_verdict(status: Status) -> Status {
     match status {
         Status::Verified { effect, disturbed } | Status::Refuted { effect, disturbed }
             if !disturbed.is_empty() =>
@@ -127,7 +127,7 @@ pub fn is_own_setting(one: &Recommendation) -> bool {
 }
 
 /// Returns the owner of a setting that protocols list although their library or server does not have it.
-pub fn setting_owner(setting: &str) -> Option<&'static str> {
+pub(crate) fn setting_owner(setting: &str) -> Option<&'static str> {
     let is_among = |names: [&str; 2]| names.contains(&setting);
     if is_among([DriverOptions::LINGER.name, DriverOptions::LARGEST_PROPOSAL.name]) {
         Some("consensus-bench's driver, not of the library")

@@ -1,4 +1,4 @@
-//! The outcome of a comparison with stored results: its findings, the same in the released form, and its report.
+//! The outcome of a comparison with stored results: its findings, the same in the form of its JSON, and its report.
 
 use std::collections::BTreeMap;
 

@@ -196,7 +196,7 @@ pub fn common_rows<'a>(a: &'a NamedRuns, b: &'a NamedRuns) -> Vec<(String, RowOf
 type NamedGroup<T> = (String, Vec<T>, Vec<T>);
 
 /// Returns the names that each side has exactly once, with the two items.
-pub fn unique_pairs<T: Copy>(all: Vec<NamedGroup<T>>) -> Vec<(String, T, T)> {
+pub(crate) fn unique_pairs<T: Copy>(all: Vec<NamedGroup<T>>) -> Vec<(String, T, T)> {
     let once = |(name, in_base, in_head): NamedGroup<T>| match (&in_base[..], &in_head[..]) {
         ([a], [b]) => Some((name, *a, *b)),
         _ => None,
@@ -205,7 +205,7 @@ pub fn unique_pairs<T: Copy>(all: Vec<NamedGroup<T>>) -> Vec<(String, T, T)> {
 }
 
 /// Groups all rows by name, in order of first appearance, starting with the base.
-pub fn group_by_name<T>(
+pub(crate) fn group_by_name<T>(
     a: impl Iterator<Item = T>,
     b: impl Iterator<Item = T>,
     name_of: impl Fn(&T) -> String,

@@ -152,7 +152,7 @@ impl ComparisonDisplay<'_> {
             lines.push(format!("  disturbed: {}", row.disturbed.join("; ")));
         }
         lines.extend(row.settings.iter().map(format_setting));
-        // Results of earlier versions lack many metrics, which is not worth a note. A count that has disappeared is.
+        // Stored results may lack many metrics, which is not worth a note. A count that has disappeared is.
         let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
         let is_shown =
             |note: &&String| self.all || only_side_in(note).is_none_or(|side| is_counted && side == "base");

@@ -1,8 +1,8 @@
 //! Receipts. A receipt holds everything that someone else needs to repeat a run, and the numbers that should then be
 //! reproduced.
 
-mod check;
 mod comparison;
+mod conditions;
 mod file;
 #[cfg(test)]
 mod tests;
@@ -13,10 +13,9 @@ use std::collections::BTreeMap;
 use consensus_bench_data::metric::{self, Key};
 use serde::{Deserialize, Serialize};
 
-pub use check::{CheckedNumber, Expectation, Holds};
 pub use comparison::{ComparedNumber, ComparisonKind, NumberVerdict, ReceiptComparison, Value};
 pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
-pub use consensus_bench_data::files::digest;
+pub(crate) use consensus_bench_data::files::digest;
 pub use verdicts::Tally;
 
 use consensus_bench_data::results::{

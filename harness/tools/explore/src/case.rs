@@ -109,7 +109,7 @@ impl Case {
     }
 
     /// Returns the number of faults and the number of commands.
-    pub fn counts(&self) -> (usize, usize) {
+    pub(crate) fn counts(&self) -> (usize, usize) {
         (self.schedule.events.len() + self.schedule.strikes.len(), self.schedule.commands_us.len())
     }
 

@@ -55,7 +55,7 @@ impl TraceRequest {
 
 impl Case {
     /// Runs the case in this process and in new ones. Describes the first event that differs, if any.
-    pub fn first_difference(&self, on: &Registration) -> Result<Option<String>, ExploreError> {
+    pub(crate) fn first_difference(&self, on: &Registration) -> Result<Option<String>, ExploreError> {
         let here = self.trace(on)?;
         // A replica program already runs in its own process.
         let Some(program) = own_program().filter(|_| !is_program(&*on.protocol)) else {

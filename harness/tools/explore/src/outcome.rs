@@ -44,7 +44,7 @@ pub enum Promise {
 
 impl Promise {
     /// Returns whether this is a safety guarantee. Crashes and stalls are not safety violations.
-    pub fn is_safety(self) -> bool {
+    pub(crate) fn is_safety(self) -> bool {
         !matches!(self, Promise::Health | Promise::Liveness)
     }
 

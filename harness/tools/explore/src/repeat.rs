@@ -26,16 +26,6 @@ pub(super) fn first_difference(
     Ok(traces[0].difference(&traces[1]))
 }
 
-/// Runs a few schedules twice on a cluster of the default size, and describes the first event that differs. A schedule
-/// that cannot run is ignored here, because counting reports that error.
-pub fn not_deterministic(protocol: &dyn Protocol, settings: &Settings) -> Option<String> {
-    let plan = default_plan(&protocol.descriptor());
-    (0..REPEATED_SCHEDULES).find_map(|seed| {
-        let schedule = Schedule::for_protocol(protocol, settings, &plan, seed);
-        first_difference(protocol, settings, &schedule).ok().flatten()
-    })
-}
-
 pub(super) fn default_plan(protocol: &Descriptor) -> ScheduleParameters {
     ScheduleParameters {
         replicas: protocol.size_for(ScheduleParameters::default().replicas),

@@ -65,7 +65,7 @@ impl Default for ScheduleParameters {
 
 /// The condition of every link while nothing is degraded.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Conditions {
+pub(crate) struct Conditions {
     /// One-way delay, in microseconds.
     pub delay_us: u64,
     /// The largest extra delay. The extra delay is uniformly distributed from zero to this value.

@@ -11,13 +11,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub use self::error_rates::{RecordedSides, Study, StudyPlan, blocked_unmeasured, study_of};
+pub(crate) use self::error_rates::RecordedSides;
 use crate::policy::PairedPolicy;
 
 /// The file's name in the folder of a machine's baselines.
-pub const NOISE_FILE: &str = "noise.json";
+pub(crate) const NOISE_FILE: &str = "noise.json";
 /// Version of the schema of [`Noise`].
-pub const NOISE_SCHEMA_VERSION: u32 = 2;
+pub(crate) const NOISE_SCHEMA_VERSION: u32 = 2;
 const DOCUMENT: Document = Document { what: "noise of a machine", version: NOISE_SCHEMA_VERSION };
 /// The fewest windows without a false alarm that show a quiet machine.
 const MIN_WINDOWS: usize = 300;
@@ -76,7 +76,7 @@ pub struct DetectedEffect {
 impl BenchNoise {
     /// Returns the reason why an inconclusive value may not block under a tolerance. Returns `None` if enough windows
     /// were judged, under no wider tolerance, and none raised a false alarm.
-    pub fn reason_not_to_block(&self, tolerance: f64) -> Option<String> {
+    pub(crate) fn reason_not_to_block(&self, tolerance: f64) -> Option<String> {
         let BenchNoise { rounds, windows, false_alarms, .. } = self;
         if *false_alarms > 0 {
             return Some(format!(
@@ -138,7 +138,7 @@ impl Noise {
 
     /// Returns whether the noise was measured under rules that match the policy. Otherwise its false alarm rate does
     /// not apply.
-    pub fn is_of(&self, policy: &PairedPolicy) -> bool {
+    pub(crate) fn is_of(&self, policy: &PairedPolicy) -> bool {
         self.block_ms == policy.block_ms
             && self.screen_pairs == policy.screen_pairs
             && self.confirm_pairs == policy.confirm_pairs

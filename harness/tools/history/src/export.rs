@@ -45,7 +45,8 @@ const END_OF_CALENDAR: Duration = Duration::from_secs(253_402_300_800);
 
 impl History {
     /// Returns the entries as text in the given format, oldest first and without a final line break.
-    pub fn export(&self, filter: &Filter, format: ExportFormat) -> Result<String, HistoryError> {
+    #[cfg(test)]
+    pub(crate) fn export(&self, filter: &Filter, format: ExportFormat) -> Result<String, HistoryError> {
         let mut text = String::new();
         self.export_each(filter, format, |piece| {
             text.push_str(piece);
@@ -56,7 +57,7 @@ impl History {
     }
 
     /// Passes the export to `write` in pieces, with a final line break. Only one entry at a time is held in memory.
-    pub fn export_each<E: From<HistoryError>>(
+    pub(crate) fn export_each<E: From<HistoryError>>(
         &self,
         filter: &Filter,
         format: ExportFormat,

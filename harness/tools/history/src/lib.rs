@@ -31,16 +31,15 @@ mod trials;
 
 pub use error::HistoryError;
 pub use export::{ExportFormat, timestamp};
-pub use lifetime::{
-    DEFAULT_NAMESPACE, KEEP_FOR_VARIABLE, NAMESPACE_VARIABLE, Prune, Pruned, Retention, UNASKED_LIFETIME,
-};
+pub(crate) use lifetime::{KEEP_FOR_VARIABLE, Pruned};
+pub use lifetime::{Prune, Retention};
 pub use query::{Entry, Filter, MetricPoint, Summary};
-pub use rows::PlannedEntry;
-pub use series::{AllSeries, Lookback, MetricSeries, Observation, SeriesOptions};
-pub use trend::{
-    DEFAULT_SIGNIFICANCE, Direction, Drift, LevelChange, MOST_OBSERVATIONS, Trend, Trends, drifts,
-};
-pub use trials::{TRIAL_RETENTION, TrialConditions, TrialEntry};
+pub(crate) use series::SeriesOptions;
+pub use series::{AllSeries, Lookback, MetricSeries, Observation};
+pub(crate) use trend::MOST_OBSERVATIONS;
+pub use trend::{DEFAULT_SIGNIFICANCE, Direction, Drift, LevelChange, Trend, Trends, drifts};
+pub use trials::TrialConditions;
+pub(crate) use trials::TrialEntry;
 
 /// An open history.
 #[derive(Debug)]
@@ -178,7 +177,7 @@ impl FromStr for EntryId {
 }
 
 /// Checks that `name` is a valid namespace name. The rules are the same as for the names of baselines.
-pub fn check_namespace(name: &str) -> Result<(), HistoryError> {
+pub(crate) fn check_namespace(name: &str) -> Result<(), HistoryError> {
     check_name(name).map_err(|_| HistoryError::BadNamespace { name: name.into() })
 }
 
@@ -189,7 +188,7 @@ pub fn now_unix_ms() -> i64 {
 }
 
 /// Returns the metrics of a result, or an empty slice if tables withhold its numbers.
-pub fn metrics_of(row: &ScenarioResult) -> &[Metric] {
+pub(crate) fn metrics_of(row: &ScenarioResult) -> &[Metric] {
     if shows_numbers(row) { &row.metrics } else { &[] }
 }
 

@@ -9,19 +9,19 @@ use super::{EntryId, History, HistoryError, before, check_namespace, now_unix_ms
 
 /// The lifetime that older releases stored with every entry, without being asked to. An expiry at exactly this age is
 /// therefore not the user's wish, and is ignored.
-pub const UNASKED_LIFETIME: Duration = Duration::from_millis(7_776_000_000);
+pub(crate) const UNASKED_LIFETIME: Duration = Duration::from_millis(7_776_000_000);
 
 /// The SQL expression for the expiry that the user has asked for. Its number is [`UNASKED_LIFETIME`] in milliseconds.
 pub(super) const ASKED_EXPIRY: &str = "nullif(expires_unix_ms, recorded_unix_ms + 7776000000)";
 
 /// The default namespace of entries.
-pub const DEFAULT_NAMESPACE: &str = "default";
+pub(crate) const DEFAULT_NAMESPACE: &str = "default";
 
 /// The environment variable that sets the namespace of entries, unless a flag does.
-pub const NAMESPACE_VARIABLE: &str = "CONSENSUS_BENCH_NAMESPACE";
+pub(crate) const NAMESPACE_VARIABLE: &str = "CONSENSUS_BENCH_NAMESPACE";
 
 /// The environment variable that sets how long entries are kept, as in `30d`, unless a flag does.
-pub const KEEP_FOR_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_FOR";
+pub(crate) const KEEP_FOR_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_FOR";
 
 /// The namespace and lifetime of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,7 +83,7 @@ pub enum Prune {
 
 /// The numbers of entries and trials that [`History::prune`] removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pruned {
+pub(crate) struct Pruned {
     /// The number of entries.
     pub entries: usize,
     /// The number of tuner trials.
@@ -98,7 +98,7 @@ impl History {
 
     /// Lets an entry be pruned, and expire after `keep_for` if that is given. The time counts from now rather than from
     /// the recording, because an old entry would otherwise expire immediately.
-    pub fn unpin(&mut self, id: EntryId, keep_for: Option<Duration>) -> Result<(), HistoryError> {
+    pub(crate) fn unpin(&mut self, id: EntryId, keep_for: Option<Duration>) -> Result<(), HistoryError> {
         self.set_retention(id, false, keep_for.map(|age| time_after(now_unix_ms(), age)))
     }
 
@@ -113,7 +113,7 @@ impl History {
     }
 
     /// Removes entries and trials, and returns their numbers. The file does not shrink; later entries reuse the space.
-    pub fn prune(&mut self, what: Prune) -> Result<Pruned, HistoryError> {
+    pub(crate) fn prune(&mut self, what: Prune) -> Result<Pruned, HistoryError> {
         self.prune_at(what, now_unix_ms())
     }
 
@@ -123,7 +123,7 @@ impl History {
 
     /// Returns the file's unused space to the file system. This temporarily needs as much extra space as the remaining
     /// data.
-    pub fn shrink(&mut self) -> Result<(), HistoryError> {
+    pub(crate) fn shrink(&mut self) -> Result<(), HistoryError> {
         let shrink = |connection: &rusqlite::Connection| -> rusqlite::Result<()> {
             let unused: i64 = connection.query_row("PRAGMA freelist_count", [], |row| row.get(0))?;
             if unused == 0 {
@@ -137,7 +137,7 @@ impl History {
     }
 
     /// Returns the numbers of entries and trials that [`History::prune`] would remove now.
-    pub fn would_prune(&self, what: Prune) -> Result<Pruned, HistoryError> {
+    pub(crate) fn would_prune(&self, what: Prune) -> Result<Pruned, HistoryError> {
         let count = |rows: &str| {
             let sql = format!("SELECT count(*) FROM {rows}");
             self.connection.query_row(&sql, [], |row| Ok(row.get::<_, u32>(0)? as usize))

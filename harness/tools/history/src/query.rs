@@ -196,17 +196,17 @@ impl History {
     }
 
     /// Returns the sorted names of all recorded metrics.
-    pub fn metric_names(&self) -> Result<Vec<String>, HistoryError> {
+    pub(crate) fn metric_names(&self) -> Result<Vec<String>, HistoryError> {
         self.select_names("SELECT DISTINCT name FROM metrics ORDER BY name")
     }
 
     /// Returns the sorted names of all namespaces that have entries.
-    pub fn namespaces(&self) -> Result<Vec<String>, HistoryError> {
+    pub(crate) fn namespaces(&self) -> Result<Vec<String>, HistoryError> {
         self.select_names("SELECT DISTINCT namespace FROM entries ORDER BY namespace")
     }
 
     /// Returns the sorted names of all protocols that have entries.
-    pub fn protocols(&self) -> Result<Vec<String>, HistoryError> {
+    pub(crate) fn protocols(&self) -> Result<Vec<String>, HistoryError> {
         self.select_names("SELECT DISTINCT protocol FROM entries ORDER BY protocol")
     }
 

@@ -13,7 +13,7 @@ use super::{Entry, EntryId, History, HistoryError};
 
 /// An entry with its plan, as it is exported.
 #[derive(Clone, Debug, Serialize)]
-pub struct PlannedEntry {
+pub(crate) struct PlannedEntry {
     #[serde(flatten)]
     entry: Entry,
     /// The entry's events or sizes, if its scenario does not describe them.
@@ -32,7 +32,7 @@ impl PlannedEntry {
 
 impl Entry {
     /// Returns the entry as it is exported.
-    pub fn with_plan(self) -> PlannedEntry {
+    pub(crate) fn with_plan(self) -> PlannedEntry {
         PlannedEntry { plan: StoredWork::beyond_scenario(&self.row.scenario), entry: self }
     }
 }

@@ -17,7 +17,7 @@ use super::{EntryId, History, HistoryError, entry_key};
 
 /// Options that select series, in addition to a [`Filter`] of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SeriesOptions {
+pub(crate) struct SeriesOptions {
     /// Selects only this metric.
     pub metric: Option<String>,
     /// Whether disturbed entries are included.
@@ -96,13 +96,14 @@ pub struct AllSeries {
 impl History {
     /// Returns the series of all entries that match `filter`. If no entry has the requested metric, the error lists the
     /// most similar names.
-    pub fn series(&self, filter: &Filter, options: &SeriesOptions) -> Result<AllSeries, HistoryError> {
+    #[cfg(test)]
+    pub(crate) fn series(&self, filter: &Filter, options: &SeriesOptions) -> Result<AllSeries, HistoryError> {
         Ok(self.newest_of_series(filter, options, usize::MAX)?.0)
     }
 
     /// Returns the series with at most the `most` newest observations each, and each series' number of older
     /// observations. The limit exists because all metrics of all entries may not fit into memory.
-    pub fn newest_of_series(
+    pub(crate) fn newest_of_series(
         &self,
         filter: &Filter,
         options: &SeriesOptions,

@@ -6,6 +6,7 @@ use consensus_bench_data::results::{Metric, PhaseResult};
 use proptest::prelude::*;
 
 use super::*;
+use crate::lifetime::NAMESPACE_VARIABLE;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);

@@ -15,7 +15,7 @@ use super::series::{AllSeries, MetricSeries, Observation};
 
 /// The maximum number of observations analysed per series; the newest are used. The running time is quadratic in this
 /// number.
-pub const MOST_OBSERVATIONS: usize = 1_000;
+pub(crate) const MOST_OBSERVATIONS: usize = 1_000;
 
 /// The default probability of a false alarm per series.
 pub const DEFAULT_SIGNIFICANCE: f64 = 0.01;
@@ -135,7 +135,7 @@ impl Trends {
 
     /// Finds the changes in truncated series. `older` holds each series' number of older observations that were not
     /// read.
-    pub fn of_newest(all: AllSeries, older: Vec<usize>, significance: f64) -> Trends {
+    pub(crate) fn of_newest(all: AllSeries, older: Vec<usize>, significance: f64) -> Trends {
         let lengths: Vec<usize> = all.series.iter().map(|series| series.observations.len()).collect();
         let short = || lengths.iter().copied().filter(|&length| length < FEWEST_VALUES);
         let trends = all

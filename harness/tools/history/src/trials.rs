@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::{Filter, History, HistoryError, now_unix_ms, time_after};
 
 /// The time for which a later tuning may use a trial: about as long as a machine's baseline is likely to stay valid.
-pub const TRIAL_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+pub(crate) const TRIAL_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
 /// The conditions of a trial. Only trials with the same conditions are comparable.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub struct TrialConditions {
 
 /// A stored trial.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct TrialEntry {
+pub(crate) struct TrialEntry {
     /// The protocol's name.
     pub protocol: String,
     /// The scenario's name.
@@ -124,7 +124,7 @@ impl History {
     }
 
     /// Returns the matching trials, newest first. Trials have no namespace, so a filter with one matches nothing.
-    pub fn trials(&self, filter: &Filter) -> Result<Vec<TrialEntry>, HistoryError> {
+    pub(crate) fn trials(&self, filter: &Filter) -> Result<Vec<TrialEntry>, HistoryError> {
         let sql = format!(
             "SELECT {TRIAL_COLUMNS} FROM trials WHERE :namespace IS NULL
                  AND (:protocol IS NULL OR protocol = :protocol)

@@ -60,7 +60,7 @@ const UNBATCHED_PER_S: f64 = 100.0;
 /// An error that prevents the accuracy check from producing its numbers.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
-pub enum AccuracyError {
+pub(crate) enum AccuracyError {
     /// A planted setting is unknown, or its value has no unambiguous true answer.
     #[error("{0}")]
     Planted(String),
@@ -73,7 +73,7 @@ pub enum AccuracyError {
 }
 
 /// One run of a protocol with known answers.
-pub struct Experiment {
+pub(crate) struct Experiment {
     protocol: &'static str,
     settings: BTreeMap<String, f64>,
     scenario: Scenario,
@@ -89,7 +89,7 @@ struct KnownAnswer {
 }
 
 /// A known answer with its measured value.
-pub struct AnswerCheck {
+pub(crate) struct AnswerCheck {
     answer: KnownAnswer,
     measured: Option<Number>,
     /// The reasons why the run's numbers are unreliable.
@@ -98,7 +98,7 @@ pub struct AnswerCheck {
 
 /// The relation of a measured number to the true value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AccuracyFinding {
+pub(crate) enum AccuracyFinding {
     /// The number is within the tolerance, or is a floor.
     Holds,
     /// The number is outside the tolerance, but is marked as disturbed or as a bound.
@@ -108,7 +108,7 @@ pub enum AccuracyFinding {
 }
 
 /// Returns the experiments, with the values in `set` planted instead of the defaults.
-pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, AccuracyError> {
+pub(crate) fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, AccuracyError> {
     let planted = planted_values(set)?;
     let value = |tunable: Tunable| planted[tunable.name];
     let plans = Scenarios::of_profile("quick")?;
@@ -313,7 +313,7 @@ impl Experiment {
     }
 
     /// Returns the names of the measured quantities, for a progress line.
-    pub fn quantity_names(&self) -> String {
+    pub(crate) fn quantity_names(&self) -> String {
         self.answers.iter().map(|answer| answer.quantity).collect::<Vec<_>>().join(", ")
     }
 
@@ -374,7 +374,7 @@ impl AnswerCheck {
     }
 
     /// Compares the measured number with the true value.
-    pub fn finding(&self) -> AccuracyFinding {
+    pub(crate) fn finding(&self) -> AccuracyFinding {
         let Some((truth, tolerance)) = self.answer.truth else { return AccuracyFinding::Holds };
         let is_value = self.measured.as_ref().is_some_and(|number| number.kind.is_value());
         let is_true_bound = self.measured.as_ref().is_some_and(|number| {
@@ -410,7 +410,7 @@ impl AnswerCheck {
 }
 
 /// Formats all checks as a table, followed by their disturbances.
-pub fn format_checks(checks: &[AnswerCheck]) -> String {
+pub(crate) fn format_checks(checks: &[AnswerCheck]) -> String {
     let heads = ["quantity", "true", "measured", "measured ÷ true", "tolerance", "verdict"];
     let mut table = Table::new(&heads).right_aligned(&[1, 2, 3, 4]);
     table.add_rows(checks.iter().map(AnswerCheck::row));

@@ -20,16 +20,16 @@ use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
 
-pub use protocol_live::{HostSurvey, Survey, Times};
+use protocol_live::{HostSurvey, Survey};
 
 /// The file in the store's home that holds the latest predictions.
 const EXPECTED_FILE: &str = "expected.json";
 const EXPECTED_DOCUMENT: Document = Document { what: "expectations", version: 1 };
 
 /// The factor within which predicted rates are accurate. `OUTAGE_WITHIN` is the relative accuracy of outages.
-pub const RATE_WITHIN: f64 = 1.5;
+pub(crate) const RATE_WITHIN: f64 = 1.5;
 /// See [`RATE_WITHIN`].
-pub const OUTAGE_WITHIN: f64 = 0.3;
+pub(crate) const OUTAGE_WITHIN: f64 = 0.3;
 /// The latency target for the p99.
 const P99_TARGET: Duration = Duration::from_millis(100);
 /// The share of a command's CPU time that falls on the leader's host, if every node has its own host.
@@ -46,7 +46,7 @@ const SIMULATED_STALL: Duration = Duration::from_secs(5);
 
 /// The predictions for one protocol.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ExpectedNumbers {
+pub(crate) struct ExpectedNumbers {
     /// The highest rate of three nodes with a p99 below 100 ms. It is `None` if the server's speed is unknown, or if
     /// the hosts cannot meet that latency target at all.
     pub held_per_s: Option<f64>,
@@ -59,7 +59,7 @@ pub struct ExpectedNumbers {
 }
 
 /// Returns the predictions for a protocol on these hosts.
-pub fn expected(protocol: &dyn Protocol, survey: &Survey) -> ExpectedNumbers {
+pub(crate) fn expected(protocol: &dyn Protocol, survey: &Survey) -> ExpectedNumbers {
     let timing = protocol.timing(Timing::default(), &Settings::default());
     let longer_times_ms = advised_timing_ms(timing, survey);
     let Some(usual) = Server::behind(protocol).and_then(Server::usual) else {
@@ -116,7 +116,7 @@ fn advised_timing_ms(timing: Timing, survey: &Survey) -> Option<(f64, f64)> {
 
 /// Returns a protocol's outage if its leader's disk stalls for as long as the longest flush of these hosts, or `None`
 /// if that is unknown. A library's behaviour is determined in virtual time.
-pub fn outage_of_stall(one: &Registration, survey: &Survey) -> Option<Duration> {
+pub(crate) fn outage_of_stall(one: &Registration, survey: &Survey) -> Option<Duration> {
     let stall = match Server::behind(&*one.protocol) {
         Some(server) => server.on_disk_stall(),
         None => simulate_disk_stall(one),
@@ -125,7 +125,7 @@ pub fn outage_of_stall(one: &Registration, survey: &Survey) -> Option<Duration> 
 }
 
 /// Returns the longest flush on any host.
-pub fn longest_flush(survey: &Survey) -> Duration {
+pub(crate) fn longest_flush(survey: &Survey) -> Duration {
     max_over_hosts(survey, |host| host.flush.most_ns)
 }
 
@@ -157,7 +157,7 @@ struct StoredPredictions {
 }
 
 /// Stores the predictions by protocol, for comparison with the next run.
-pub fn keep(home: &Path, expected: BTreeMap<String, ExpectedNumbers>) -> Result<(), FileError> {
+pub(crate) fn keep(home: &Path, expected: BTreeMap<String, ExpectedNumbers>) -> Result<(), FileError> {
     let stored = StoredPredictions { schema_version: EXPECTED_DOCUMENT.version, expected };
     let path = home.join(EXPECTED_FILE);
     let text = serde_json::to_vec_pretty(&stored).unwrap_or_default();
@@ -201,6 +201,8 @@ pub fn against(home: &Path, rows: &[ScenarioResult]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use consensus_bench_data::files;
+
+    use protocol_live::Times;
 
     use super::*;
 

@@ -97,19 +97,19 @@ pub struct AllocationSite {
 
 /// A heap profile in progress.
 #[cfg(feature = "dhat")]
-pub struct HeapProfile {
+pub(crate) struct HeapProfile {
     path: PathBuf,
     profiler: dhat::Profiler,
 }
 
 /// An uninhabited placeholder, because this build cannot profile the heap.
 #[cfg(not(feature = "dhat"))]
-pub struct HeapProfile(std::convert::Infallible);
+pub(crate) struct HeapProfile(std::convert::Infallible);
 
 #[cfg(feature = "dhat")]
 impl HeapProfile {
     /// Whether this build can profile the heap.
-    pub const IS_BUILT: bool = true;
+    pub(crate) const IS_BUILT: bool = true;
 
     /// Starts profiling. The result will be written into `folder`, which must exist.
     pub fn start(folder: &Path) -> Result<HeapProfile, HeapProfileError> {
@@ -128,7 +128,7 @@ impl HeapProfile {
 #[cfg(not(feature = "dhat"))]
 impl HeapProfile {
     /// Whether this build can profile the heap.
-    pub const IS_BUILT: bool = false;
+    pub(crate) const IS_BUILT: bool = false;
 
     /// Always fails, because this build cannot profile the heap.
     pub fn start(_folder: &Path) -> Result<HeapProfile, HeapProfileError> {

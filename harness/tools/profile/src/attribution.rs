@@ -368,7 +368,7 @@ impl ProfiledLoad {
     }
 
     /// Describes the load for display.
-    pub fn in_words(&self) -> String {
+    pub(crate) fn in_words(&self) -> String {
         match self.kind() {
             Some(load @ LoadKind::Closed { .. }) => format!("{} in a closed loop", load_kind::in_words(load)),
             Some(load @ LoadKind::Open { .. }) => format!("{} in an open loop", load_kind::in_words(load)),
@@ -412,7 +412,7 @@ impl ValueWithInterval {
     }
 
     /// Subtracts an independent number, combining the errors in the same way as `times`.
-    pub fn minus(self, other: ValueWithInterval) -> ValueWithInterval {
+    pub(crate) fn minus(self, other: ValueWithInterval) -> ValueWithInterval {
         let value = self.value - other.value;
         ValueWithInterval {
             value,

@@ -10,7 +10,7 @@ use super::{EditablePackages, Origin, Stack};
 const MIN_CULPRIT_SHARE: f64 = 0.5;
 
 /// Returns the samples of each of the author's functions, including those of its callees.
-pub fn inclusive_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
+pub(crate) fn inclusive_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
     let authors = EditablePackages::of(stacks);
     let mut samples = BTreeMap::new();
     for stack in stacks {
@@ -22,7 +22,7 @@ pub fn inclusive_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
 }
 
 /// Returns the innermost of the author's functions in which most samples lie, or `None` if the time was not the author's.
-pub fn culprit(stacks: &[Stack]) -> Option<String> {
+pub(crate) fn culprit(stacks: &[Stack]) -> Option<String> {
     let authors = EditablePackages::of(stacks);
     let within = inclusive_samples(stacks);
     let all: u64 = stacks.iter().map(|stack| stack.samples).sum();

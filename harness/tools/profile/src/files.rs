@@ -24,7 +24,7 @@ pub const PROFILE_FOLDER: &str = "profile";
 
 const ATTRIBUTION_FILE: &str = "profile.json";
 /// The name of the file with the costs of the author's functions, in a profile's folder.
-pub const PLACES_FILE: &str = "places.json";
+pub(crate) const PLACES_FILE: &str = "places.json";
 const PPROF_FILE: &str = "profile.pb";
 const FOLDED_FILE: &str = "stacks.folded";
 /// The stacks as the flame graph shows them. Earlier profiles lack this file.
@@ -220,7 +220,7 @@ impl ProfileFiles {
     }
 
     /// Returns the path of `profile.json`.
-    pub fn attribution_path(&self) -> PathBuf {
+    pub(crate) fn attribution_path(&self) -> PathBuf {
         self.folder.join(ATTRIBUTION_FILE)
     }
 

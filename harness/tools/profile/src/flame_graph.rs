@@ -29,7 +29,7 @@ pub struct Labels<'a> {
 }
 
 /// Draws a flame graph in the colours of the owners.
-pub fn flame_graph(outline: &Outline, labels: &Labels<'_>) -> Result<Vec<u8>, FlameGraphError> {
+pub(crate) fn flame_graph(outline: &Outline, labels: &Labels<'_>) -> Result<Vec<u8>, FlameGraphError> {
     let mut colours = PaletteMap::default();
     for (name, owner) in &outline.owners {
         // Neighbours differ in their shade.
@@ -45,7 +45,7 @@ pub fn flame_graph(outline: &Outline, labels: &Labels<'_>) -> Result<Vec<u8>, Fl
 }
 
 /// Returns the shares of the owners, each with its colour.
-pub fn legend(owners: &Owners) -> String {
+pub(crate) fn legend(owners: &Owners) -> String {
     if owners.samples.is_empty() {
         return "the owners are unknown without line tables".into();
     }
@@ -64,7 +64,7 @@ fn colour_of(owner: Option<Owner>) -> (&'static str, [u8; 3]) {
 
 /// Draws the stacks of `after`, red where they grew and blue where they shrank since `before`. Both must be weighted in
 /// the same unit.
-pub fn difference_graph(
+pub(crate) fn difference_graph(
     before: &FoldedStacks,
     after: &FoldedStacks,
     labels: &Labels<'_>,

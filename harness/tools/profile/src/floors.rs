@@ -9,7 +9,7 @@ use super::CountedEvent;
 /// Returns the messages and flushes per proposal as multiples of their floors, for those that have a floor. A
 /// crash-tolerant replica flushes each proposal once. Byzantine protocols have no floor for flushes, because they
 /// persist more, by amounts that differ.
-pub fn over_floor(
+pub(crate) fn over_floor(
     descriptor: &Descriptor,
     replicas: usize,
     counted: &Counters,

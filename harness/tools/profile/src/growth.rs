@@ -69,7 +69,7 @@ impl FunctionCosts {
     /// Records the ratio of each function's cost per commit in `larger`, a profile with more of `size`, to its cost
     /// here. The ratio is divided by the `expected` factor, because each extra replica has to do its part of every
     /// commit.
-    pub fn compare_with(&mut self, size: Size, larger: &FunctionCosts, expected: f64) {
+    pub(crate) fn compare_with(&mut self, size: Size, larger: &FunctionCosts, expected: f64) {
         for place in &mut self.functions {
             let same = |other: &&CodePlace| {
                 (&other.krate, &other.file, &other.name) == (&place.krate, &place.file, &place.name)

@@ -48,45 +48,45 @@ mod waits;
 mod work;
 mod workloads;
 
-pub use allocations::{AllocationSite, AllocationSites, HeapProfile, HeapProfileError, SeenHeap};
+pub(crate) use allocations::HeapProfile;
+pub use allocations::{AllocationSite, AllocationSites, HeapProfileError, SeenHeap};
 pub use attribution::{
     Attribution, CpuShare, FEWEST_SAMPLES, PROFILE_SCHEMA_VERSION, ProfiledLoad, ProfiledWorkload,
     SamplingFacts, ValueWithInterval, attribute,
 };
 pub use authors::EditablePackages;
-pub use culprits::{culprit, inclusive_samples};
 pub use difference::{ComparedCost, CostChange, Difference, difference};
-pub use files::{PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles};
+pub(crate) use files::PLACES_FILE;
+pub use files::{PROFILE_FOLDER, ProfileError, ProfileFiles};
 pub use flame_graph::FlameGraphError;
-pub use floors::over_floor;
+pub(crate) use floors::over_floor;
 pub use grown::FunctionSamples;
 pub use growth::Size;
 pub use library_share::sample_owners;
 pub use life::run_life_here;
 pub use lines::SampledLines;
-pub use load::{LoadRecord, WatchedLoad, run_load, watch_load};
-pub use names::{implementing_type, short_name};
+pub use load::{LoadRecord, run_load};
+pub(crate) use load::{WatchedLoad, watch_load};
+pub use names::implementing_type;
+pub(crate) use names::short_name;
 pub use of_run::{
     FoundAllocations, FoundProfile, StoredProfiles, allocations_of, is_profile_of, profiles_of,
 };
-pub use origin::Origin;
+pub(crate) use origin::Origin;
 pub use owners::{Owner, Owners};
 pub use places::{CodePlace, CpuCost, FunctionCosts, MeasuredLoad};
 pub use profiled_build::ProfiledBuild;
 pub use profiler::Profiles;
 pub use regression::sample_block;
 pub use rules::WorkCategory;
-pub use sampling::{
-    Causes, CountedEvent, LocatableSamples, NO_LINE_TABLES, Samples, Sampling, SamplingError, SeenCauses,
-    ThreadSampling,
-};
+pub(crate) use sampling::{Causes, SeenCauses};
+pub use sampling::{CountedEvent, LocatableSamples, NO_LINE_TABLES, Samples, Sampling, SamplingError};
 pub use sensitivity::Sensitivity;
 pub use simulated::is_simulated;
 pub use stacks::{FoldedError, FoldedStacks, Frame, Stack};
-#[doc(hidden)]
 pub use stuck::stack_of_thread;
-pub use take::{TakenProfile, profile_benchmark, stacks_of, take_profile};
-pub use text::{allocations_text, attribution_text, difference_text, profile_text};
+pub use take::{TakenProfile, profile_benchmark, take_profile};
+pub(crate) use text::{allocations_text, difference_text, profile_text};
 pub use waits::{PhaseWait, RuntimeUse, Waits};
 pub use work::FunctionWork;
 pub use workloads::sample_workloads;

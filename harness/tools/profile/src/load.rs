@@ -61,7 +61,7 @@ pub struct LoadRecord {
 
 /// The measurements of a load, with the observer's result.
 #[derive(Clone, Debug)]
-pub struct WatchedLoad<S> {
+pub(crate) struct WatchedLoad<S> {
     /// The measurements of the load.
     pub record: LoadRecord,
     /// The CPU time in nanoseconds, if known, and the commits of each part of the load, in chronological order.
@@ -74,7 +74,7 @@ pub struct WatchedLoad<S> {
 
 impl<S> WatchedLoad<S> {
     /// Returns the measurements from which the costs of functions are computed.
-    pub fn measured(&self) -> MeasuredLoad {
+    pub(crate) fn measured(&self) -> MeasuredLoad {
         MeasuredLoad {
             cpu_ns_per_commit: self.record.cpu_ns_per_commit,
             commits_of_halves: commits_of_halves(&self.parts),
@@ -117,7 +117,7 @@ pub fn run_load<W: 'static, S: Send + 'static>(
 }
 
 /// Runs a load like `run_load`, and also returns its parts and the replicas' counters.
-pub fn watch_load<W: 'static, S: Send + 'static>(
+pub(crate) fn watch_load<W: 'static, S: Send + 'static>(
     job: &Job,
     load: ProfiledLoad,
     time: Duration,

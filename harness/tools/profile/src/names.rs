@@ -3,7 +3,7 @@
 /// Returns a function's name without its module path and generics.
 /// `<raft::raft::Raft<T> as raft::Step>::step::{{closure}}` becomes `Raft::step`, and the inlined
 /// `step<protocol_raft_rs::LogStore>` becomes `step`.
-pub fn short_name(name: &str) -> String {
+pub(crate) fn short_name(name: &str) -> String {
     let bare = strip_generics(name.trim_start_matches('_'));
     // A closure or an async body is `{{closure}}` in legacy symbols, and `{closure#0}` in those of version 0. It keeps that
     // name only if it has no path.

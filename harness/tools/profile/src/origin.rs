@@ -56,7 +56,7 @@ const CRATES_BY_PACKAGE: [(&str, &str); 1] = [("consensus-bench-protocol", "prot
 
 /// The crate and file in which a function is defined.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Origin<'a> {
+pub(crate) struct Origin<'a> {
     /// The crate; empty when it is not known.
     pub krate: &'a str,
     /// The file within the crate, such as `src/raft.rs`; empty when it is not known.
@@ -77,7 +77,7 @@ impl<'a> Origin<'a> {
     }
 
     /// Returns whether the function is in the standard library.
-    pub fn is_standard(self) -> bool {
+    pub(crate) fn is_standard(self) -> bool {
         STANDARD_CRATES.contains(&self.krate)
     }
 }

@@ -155,7 +155,7 @@ impl FunctionCosts {
 
     /// Adds the events that each function causes per commit. Functions that are not yet listed, because they take
     /// almost no time, are appended.
-    pub fn with_causes(
+    pub(crate) fn with_causes(
         mut self,
         seen: &[SeenCauses],
         authors: &EditablePackages,

@@ -15,8 +15,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use thiserror::Error;
 
+pub use causes::CountedEvent;
 pub(crate) use causes::ShortLived;
-pub use causes::{Causes, CountedEvent, SeenCauses};
+pub(crate) use causes::{Causes, SeenCauses};
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
 use consensus_bench_data::threshold::run_delay_warning;
 use consensus_bench_run::measured_part;
@@ -94,8 +95,8 @@ impl Sampling {
     }
 
     /// Starts sampling with pprof, as `start` does on systems other than Linux.
-    #[doc(hidden)]
-    pub fn start_pprof() -> Result<Sampling, SamplingError> {
+    #[cfg(test)]
+    fn start_pprof() -> Result<Sampling, SamplingError> {
         Ok(Sampling::with(Ticks::start_pprof(REQUESTED_SAMPLES_PER_S)?))
     }
 
@@ -176,11 +177,11 @@ impl Sampling {
 
 /// Wall-clock sampling of the calling thread. It can identify the function behind a single pause, even if that function
 /// sleeps.
-pub struct ThreadSampling(Ticks);
+pub(crate) struct ThreadSampling(Ticks);
 
 impl ThreadSampling {
     /// The samples that are taken in a second.
-    pub const PER_S: i32 = 4_001;
+    pub(crate) const PER_S: i32 = 4_001;
 
     /// Starts sampling.
     pub fn start() -> Result<ThreadSampling, SamplingError> {

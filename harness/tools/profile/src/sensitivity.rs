@@ -94,60 +94,24 @@ impl Sensitivity {
         };
         Some(Sensitivity { throughput: elasticity(|one| one.time)?, p99: elasticity(|one| one.p99)? })
     }
-
-    /// Returns the factor by which the throughput changes if this share of a commit's CPU time is saved.
-    pub fn throughput_without(&self, share: f64) -> ValueWithInterval {
-        // A measured value above 1 is noise: by Amdahl's law a saving gains no more than its share.
-        let ValueWithInterval { value, lower, upper } = self.throughput;
-        speedup(
-            share,
-            ValueWithInterval { value: value.min(1.0), lower: lower.min(1.0), upper: upper.min(1.0) },
-        )
-    }
-
-    /// Returns the factor by which the p99 response time changes if this share of a commit's CPU time is saved.
-    pub fn p99_without(&self, share: f64) -> ValueWithInterval {
-        let ValueWithInterval { value, lower, upper } = speedup(share, self.p99);
-        ValueWithInterval { value: 1.0 / value, lower: 1.0 / upper, upper: 1.0 / lower }
-    }
-}
-
-fn speedup(share: f64, elasticity: ValueWithInterval) -> ValueWithInterval {
-    let of = |elasticity: f64| (1.0 - share.clamp(0.0, 0.99)).powf(-elasticity);
-    ValueWithInterval {
-        value: of(elasticity.value),
-        lower: of(elasticity.lower),
-        upper: of(elasticity.upper),
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_saving_gains_no_more_than_its_share_allows() {
-        let noisy = ValueWithInterval { value: 1.3, lower: 0.5, upper: 2.0 };
-        let gained = Sensitivity { throughput: noisy, p99: noisy }.throughput_without(0.2);
-        assert!(
-            gained.lower < 1.2 && [gained.value, gained.upper].iter().all(|most| (most - 1.25).abs() < 1e-9)
-        );
-    }
-
     fn log_ratios(cpu: f64, time: f64) -> LogRatios {
         LogRatios { cpu, time, p99: 2.0 * time }
     }
 
     #[test]
-    fn loss_from_extra_cost_predicts_gain_from_saving() {
+    fn elasticity_is_the_loss_from_an_extra_cost() {
         let bound = Sensitivity::from_ratios(
             &[log_ratios(0.2, 0.2), log_ratios(0.3, 0.3), log_ratios(0.25, 0.25)],
             1,
         )
         .unwrap();
         assert!((bound.throughput.value - 1.0).abs() < 1e-9 && (bound.p99.value - 2.0).abs() < 1e-9);
-        assert!((bound.throughput_without(0.5).value - 2.0).abs() < 1e-9);
-        assert!((bound.p99_without(0.5).value - 0.25).abs() < 1e-9);
         let free = Sensitivity::from_ratios(&[log_ratios(0.2, 0.01), log_ratios(0.3, -0.01)], 1).unwrap();
         assert!(free.throughput.value.abs() < 0.01 && free.throughput.lower <= 0.0);
         assert!(Sensitivity::from_ratios(&[log_ratios(0.0, 0.1)], 1).is_none());

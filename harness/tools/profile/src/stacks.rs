@@ -85,7 +85,7 @@ impl FoldedStacks {
 
     /// Returns the stacks with their weights multiplied by `factor` and rounded. Stacks whose weight becomes 0 are
     /// dropped.
-    pub fn scaled(&self, factor: f64) -> FoldedStacks {
+    pub(crate) fn scaled(&self, factor: f64) -> FoldedStacks {
         let scale = |(stack, &samples): (&String, &u64)| {
             let weight = (samples as f64 * factor).round() as u64;
             (weight > 0).then(|| (stack.clone(), weight))

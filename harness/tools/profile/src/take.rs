@@ -19,7 +19,6 @@ use super::{
 };
 
 /// A profile that has not been written yet.
-#[non_exhaustive]
 pub struct TakenProfile {
     /// The profile's numbers.
     pub attribution: Attribution,
@@ -97,7 +96,7 @@ fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSampl
 }
 
 /// Returns the stacks of a profile.
-pub fn stacks_of(profile: &TakenProfile) -> &[super::Stack] {
+pub(crate) fn stacks_of(profile: &TakenProfile) -> &[super::Stack] {
     &profile.samples.stacks
 }
 

@@ -16,17 +16,8 @@ const MAX_NAME_CHARACTERS: usize = 70;
 /// The number of functions that are named as taking the most time.
 const TOP_FUNCTIONS: usize = 3;
 
-/// Formats a profile: its sampling, kinds of work, crates, functions and waits.
-pub fn attribution_text(attribution: &Attribution) -> String {
-    format_profile(attribution, None)
-}
-
-/// Formats a profile like `attribution_text`, with the costs of the author's functions first.
-pub fn profile_text(attribution: &Attribution, places: &FunctionCosts) -> String {
-    format_profile(attribution, Some(places))
-}
-
-fn format_profile(attribution: &Attribution, places: Option<&FunctionCosts>) -> String {
+/// Formats a profile: its sampling, the costs of the author's functions, kinds of work, crates, functions and waits.
+pub(crate) fn profile_text(attribution: &Attribution, places: &FunctionCosts) -> String {
     let profiled = &attribution.profiled;
     let mut heading = format!("{}: {}", attribution.name(), profiled.load.in_words());
     if !profiled.settings.is_empty() {
@@ -36,8 +27,8 @@ fn format_profile(attribution: &Attribution, places: Option<&FunctionCosts>) -> 
     let kinds: Vec<CpuShare<String>> =
         attribution.kinds.iter().map(|share| share.with_name(share.of.name().to_string())).collect();
     let mut parts = vec![format!("{heading}\n{}", sampling_text(attribution))];
-    parts.extend(places.map(places_text));
     parts.extend([
+        places_text(places),
         shares_table("kind of work", &kinds, kinds.len()),
         shares_table("crate", &attribution.crates, MAX_ROWS),
         shares_table("function (including its standard library calls)", &attribution.functions, MAX_ROWS),
@@ -201,7 +192,7 @@ fn waits_text(waits: &Waits) -> String {
 }
 
 /// Formats the difference between two profiles.
-pub fn difference_text(difference: &Difference) -> String {
+pub(crate) fn difference_text(difference: &Difference) -> String {
     let mut parts = Vec::new();
     let mut judged = 0;
     let totals: Vec<CostChange> = difference.total.iter().cloned().collect();
@@ -255,7 +246,7 @@ fn verdict(change: &CostChange) -> &'static str {
 }
 
 /// Formats the allocation sites with their counts per commit.
-pub fn allocations_text(sites: &AllocationSites) -> String {
+pub(crate) fn allocations_text(sites: &AllocationSites) -> String {
     let mut table = Table::new(&["allocated by", "per commit", "bytes/commit", "share"]);
     for site in sites.sites.iter().take(MAX_ROWS) {
         table.add_row([
@@ -349,7 +340,7 @@ mod tests {
 
     #[test]
     fn a_profile_reads_from_the_whole_to_the_function_to_the_wait() {
-        insta::assert_snapshot!(attribution_text(&attribution(500, 250)));
+        insta::assert_snapshot!(profile_text(&attribution(500, 250), &FunctionCosts::default()));
     }
 
     #[test]
@@ -382,7 +373,6 @@ mod tests {
         let shown = profile_text(&attribution, &places);
         assert!(shown.find("your code").unwrap() < shown.find("kind of work").unwrap());
         insta::assert_snapshot!(places_text(&places));
-        assert!(!attribution_text(&attribution).contains("your code"));
     }
 
     #[test]

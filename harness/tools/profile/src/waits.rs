@@ -104,7 +104,7 @@ pub struct RuntimeUse {
 
 /// A snapshot of a runtime's counters.
 #[derive(Clone, Copy, Debug)]
-pub struct RuntimeSnapshot {
+pub(crate) struct RuntimeSnapshot {
     at: Instant,
     busy: Duration,
     parks: u64,
@@ -112,7 +112,7 @@ pub struct RuntimeSnapshot {
 
 impl RuntimeSnapshot {
     /// Takes a snapshot of a runtime's counters.
-    pub fn take(runtime: &Handle) -> RuntimeSnapshot {
+    pub(crate) fn take(runtime: &Handle) -> RuntimeSnapshot {
         let metrics = runtime.metrics();
         let workers = 0..metrics.num_workers();
         RuntimeSnapshot {
@@ -123,7 +123,7 @@ impl RuntimeSnapshot {
     }
 
     /// Returns the runtime's activity since this snapshot, or `None` if no time has passed.
-    pub fn usage_since(self, runtime: &Handle, commits: Option<u64>) -> Option<RuntimeUse> {
+    pub(crate) fn usage_since(self, runtime: &Handle, commits: Option<u64>) -> Option<RuntimeUse> {
         let now = RuntimeSnapshot::take(runtime);
         let metrics = runtime.metrics();
         let elapsed_s = now.at.duration_since(self.at).as_secs_f64();

@@ -16,7 +16,7 @@ use crate::scenario::{
 /// if there are any.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-pub enum Measure {
+pub(crate) enum Measure {
     /// Throughput, latency and cost of the phases.
     #[default]
     #[serde(deserialize_with = "no_more_keys")]
@@ -39,55 +39,6 @@ pub enum Measure {
     /// Faults under a constant load in virtual time: the same on every machine. Files also call it `virtual_disks`.
     #[serde(alias = "virtual_disks")]
     VirtualFaultTolerance(VirtualFaultPlan),
-}
-
-impl Measure {
-    /// Returns the name used in files.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Measure::Load => "load",
-            Measure::Throughput(_) => "throughput",
-            Measure::Latency => "latency",
-            Measure::Resources => "resources",
-            Measure::Scalability(_) => "scalability",
-            Measure::FaultTolerance(_) => "fault_tolerance",
-            Measure::Exact(_) => "exact",
-            Measure::VirtualFaultTolerance(_) => "virtual_fault_tolerance",
-        }
-    }
-
-    /// Returns the last part of a benchmark's id.
-    pub fn id(&self) -> &'static str {
-        if matches!(self, Measure::Load) { "open_loop" } else { self.name() }
-    }
-
-    /// Returns whether the measurements come from the scenario's phases.
-    pub fn needs_phases(&self) -> bool {
-        !matches!(self, Measure::Scalability(_) | Measure::FaultTolerance(_)) && !self.is_virtual()
-    }
-
-    /// Returns the topologies that the measurement uses, as the scenario refers to them.
-    pub fn topologies(&self) -> Vec<&str> {
-        match self {
-            Measure::Exact(plan) => plan.topologies.iter().map(String::as_str).collect(),
-            Measure::VirtualFaultTolerance(plan) => vec![&plan.topology],
-            _ => Vec::new(),
-        }
-    }
-
-    /// Returns mutable references to the topologies that the measurement uses.
-    pub fn topologies_mut(&mut self) -> Vec<&mut String> {
-        match self {
-            Measure::Exact(plan) => plan.topologies.iter_mut().collect(),
-            Measure::VirtualFaultTolerance(plan) => vec![&mut plan.topology],
-            _ => Vec::new(),
-        }
-    }
-
-    /// Returns whether the measurement runs in virtual time, over the links of a topology.
-    pub fn is_virtual(&self) -> bool {
-        matches!(self, Measure::Exact(_) | Measure::VirtualFaultTolerance(_))
-    }
 }
 
 impl Serialize for Work {
@@ -182,7 +133,7 @@ impl From<VirtualFaultPlan> for Work {
 impl EventLoad {
     /// Builds the fault plan for this load and the events that such a plan can list, and passes it to the function for
     /// the load's clock.
-    pub fn fault_plan<T>(
+    pub(crate) fn fault_plan<T>(
         self,
         events: &[Event],
         in_real_time: impl FnOnce(FaultPlan) -> T,

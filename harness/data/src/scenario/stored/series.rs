@@ -1,9 +1,6 @@
 //! The series of events and sizes that are inferred from a scenario's name or from an empty list.
 
-use crate::scenario::{
-    DiskTrouble, Event, FaultConfig, FaultPlan, FaultTarget, Procedure, Scenario, VirtualFaultPlan, Work,
-    disk_faults, joining_events, member_changes,
-};
+use crate::scenario::{Scenario, Work, disk_faults, joining_events, member_changes};
 
 /// Returns a hint that names the series which a scenario implies and shows how to state it explicitly, or `None` if no
 /// series is implied.
@@ -30,8 +27,7 @@ pub(crate) fn implied_series_hint(scenario: &Scenario) -> Option<String> {
 
 /// The series of measurements that a scenario implies when it lists no faults or phases.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Series {
+pub(crate) enum Series {
     /// Disk faults. They are implied by a fault plan whose name matches none of the variants below.
     Disks,
     /// Membership changes, implied by the name `members`.
@@ -44,22 +40,10 @@ pub enum Series {
     Groups(Vec<u64>),
 }
 
-impl Series {
-    /// Returns the procedures that an operator performs in this series.
-    pub fn procedures(&self) -> Vec<Procedure> {
-        let events = match self {
-            Series::Members => member_changes(),
-            Series::Joining(sizes) => joining_events(sizes),
-            Series::Disks | Series::Groups(_) => Vec::new(),
-        };
-        events.iter().filter_map(Event::procedure).collect()
-    }
-}
-
 impl Scenario {
     /// Returns the series that the scenario implies, or `None` if it implies none, for example because it lists its own
     /// events.
-    pub fn implied_series(&self) -> Option<Series> {
+    pub(crate) fn implied_series(&self) -> Option<Series> {
         let name = self.name.to_lowercase();
         let words = || name.split(['_', '-']);
         let has = |wanted: &str| words().any(|word| word == wanted);
@@ -85,7 +69,7 @@ impl Scenario {
     }
 
     /// Returns the scenario with the work of its implied series, if it has one.
-    pub fn with_implied_work(self) -> Scenario {
+    pub(crate) fn with_implied_work(self) -> Scenario {
         let work = match (self.implied_series(), self.work.event_load().cloned()) {
             (Some(Series::Groups(counts)), _) => Work::Groups { counts },
             (Some(Series::Disks), Some(load)) => Work::apart(load, disk_faults()),
@@ -104,78 +88,6 @@ pub fn parse_size(word: &str, units: &[(&str, u64)]) -> Option<u64> {
     let digits = word.strip_suffix(unit).filter(|digits| !digits.is_empty())?;
     let (_, factor) = units.iter().find(|(known, _)| *known == unit)?;
     Some(digits.parse().unwrap_or(u64::MAX).saturating_mul(*factor))
-}
-
-/// A fault that a plan injects into a cluster.
-#[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
-pub enum PlannedFault {
-    /// A fault that the plan lists.
-    Listed(FaultConfig),
-    /// A fault of a disk.
-    Disk(DiskTrouble, FaultTarget),
-}
-
-impl PlannedFault {
-    fn all(listed: &[FaultConfig]) -> Vec<PlannedFault> {
-        if !listed.is_empty() {
-            return listed.iter().copied().map(PlannedFault::Listed).collect();
-        }
-        let of_disk = |event: &Event| Some(PlannedFault::Disk(event.disk_trouble()?, event.target?));
-        disk_faults().iter().filter_map(of_disk).collect()
-    }
-
-    fn listed(&self) -> Option<&FaultConfig> {
-        match self {
-            PlannedFault::Listed(fault) => Some(fault),
-            PlannedFault::Disk(..) => None,
-        }
-    }
-
-    /// Returns the name used in tables and metrics, such as `crash_leader`.
-    pub fn name(&self) -> String {
-        match self {
-            PlannedFault::Listed(fault) => fault.name(),
-            PlannedFault::Disk(trouble, target) => format!("{}_{}", trouble.name(), target.name()),
-        }
-    }
-
-    /// Returns the affected replicas.
-    pub fn target(&self) -> FaultTarget {
-        match self {
-            PlannedFault::Listed(fault) => fault.target,
-            PlannedFault::Disk(_, target) => *target,
-        }
-    }
-
-    /// Returns the cluster size, if the fault overrides the scenario's size.
-    pub fn replicas(&self) -> Option<usize> {
-        self.listed()?.replicas
-    }
-
-    /// Returns the duration, if the fault overrides the plan's duration.
-    pub fn for_s(&self) -> Option<f64> {
-        self.listed()?.for_s
-    }
-
-    /// Returns the number of cycles, if the fault overrides the plan's number.
-    pub fn cycles(&self) -> Option<usize> {
-        self.listed()?.cycles
-    }
-}
-
-impl FaultPlan {
-    /// Returns the faults that the plan injects.
-    pub fn planned(&self) -> Vec<PlannedFault> {
-        PlannedFault::all(&self.faults)
-    }
-}
-
-impl VirtualFaultPlan {
-    /// Returns the faults that the plan injects.
-    pub fn planned(&self) -> Vec<PlannedFault> {
-        PlannedFault::all(&self.faults)
-    }
 }
 
 #[cfg(test)]

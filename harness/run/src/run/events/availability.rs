@@ -80,7 +80,6 @@ mod tests {
             replicas: vec![0],
             calm_ns: 1_000 * MS,
             fault_ns: FAULT.start,
-            held_ns: FAULT.start,
             end_ns: FAULT.end,
             ended_ns: FAULT.end,
             watched_ns: 5_000 * MS,

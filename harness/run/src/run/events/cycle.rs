@@ -140,7 +140,6 @@ impl CycleSpec {
             replicas: record.strikes.iter().flat_map(|strike| strike.replicas.iter().copied()).collect(),
             calm_ns,
             fault_ns: of_all(|strike| strike.began_ns).min().unwrap_or(zero_ns),
-            held_ns: of_all(|strike| strike.held_ns).min().unwrap_or(zero_ns),
             end_ns: of_all(counts_until_ns).max().unwrap_or(zero_ns),
             ended_ns: of_all(|strike| strike.ended_ns).max().unwrap_or(zero_ns),
             watched_ns,

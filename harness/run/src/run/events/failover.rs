@@ -166,7 +166,7 @@ mod tests {
     use protocol_core::{ReplicaId, ReplicaStatus, View};
 
     use super::*;
-    use crate::measure::fault_cycle;
+    use crate::measure::{CyclePeriods, fault_cycle};
 
     const MS: u64 = 1_000_000;
 
@@ -186,7 +186,6 @@ mod tests {
             replicas: vec![0],
             calm_ns: 0,
             fault_ns: 1_000 * MS,
-            held_ns: 1_000 * MS,
             end_ns: 2_000 * MS,
             ended_ns: 2_000 * MS,
             watched_ns: 3_000 * MS,
@@ -206,7 +205,9 @@ mod tests {
         states.record(1_300 * MS, &seen(Some(2), 2, [false, true, true]));
         states.record(1_302 * MS, &seen(Some(2), 2, [false, true, true]));
         let succession = Succession { new_term_ns: Some(250 * MS), new_leader_ns: Some(300 * MS) };
-        let cycle = fault_cycle(&requests, &marks);
+        let during = Vec::from_iter(Some(marks.fault_ns..marks.end_ns));
+        let periods = CyclePeriods { since_ns: marks.fault_ns, in_force: during.clone(), during };
+        let cycle = fault_cycle(&requests, &marks, &periods);
         let title = "toy".into();
         let succession = &succession;
         let failover = Failover {

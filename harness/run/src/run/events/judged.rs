@@ -15,8 +15,8 @@ use super::cycle::ObservedCycle;
 use super::error::EventError;
 use super::tolerance::Tolerance;
 use crate::measure::{
-    FaultMarks, disk_metrics, fault_cycle_with_periods, fault_metrics, longest_gap_before, longest_outage,
-    p99_ns, procedure_metrics, read_metrics, restart_metric, succession_metrics, transfer_floor,
+    FaultMarks, disk_metrics, fault_cycle, fault_metrics, longest_gap_before, longest_outage, p99_ns,
+    procedure_metrics, read_metrics, restart_metric, succession_metrics, transfer_floor,
     virtual_disk_metrics, virtual_fault_metrics,
 };
 
@@ -72,7 +72,7 @@ impl EvaluatedCycles {
         seed: Option<u64>,
     ) -> EvaluatedCycles {
         let result_of = |ends: &[RequestEnd], seen: &ObservedCycle| {
-            let found = fault_cycle_with_periods(ends, &seen.marks, &seen.periods);
+            let found = fault_cycle(ends, &seen.marks, &seen.periods);
             FaultCycle { seed, caught_up_ns: seen.caught_up_ns, ..found }
         };
         let has_reads_apart = tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty();

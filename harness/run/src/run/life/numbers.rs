@@ -78,7 +78,7 @@ impl Life {
     }
 
     /// Takes each slice from the life in which it was faster, and the violations of both.
-    pub fn keep_minima(&mut self, again: &Life) {
+    pub(crate) fn keep_minima(&mut self, again: &Life) {
         for (index, (own, &other)) in self.slices_ns.iter_mut().zip(&again.slices_ns).enumerate() {
             if other < *own {
                 *own = other;

@@ -25,7 +25,7 @@ pub struct ClosedStage {
 }
 
 /// Checks a loop's reads and writes so far, so that no timed round has to. Returns the heap that the check holds.
-pub fn check_operations(closed: &ClosedStage) -> u64 {
+pub(crate) fn check_operations(closed: &ClosedStage) -> u64 {
     closed.clients.check_operations()
 }
 
@@ -118,14 +118,6 @@ impl ClosedStage {
         let claims =
             Claims { submitted: self.clients.submitted(), acknowledged: self.clients.acknowledged() };
         check_after_exit(job, &self.stage, &claims, 0, self.clients.registers(), safety);
-    }
-
-    /// Returns the CPU time of the nodes' processes so far, or `None` if the nodes are threads of this process or
-    /// cannot be observed.
-    pub fn cpu_of_processes(&self) -> Option<u64> {
-        let processes = self.stage().cluster().processes();
-        let are_seen = !processes.is_empty() && processes.iter().all(|one| one.process != 0);
-        are_seen.then(|| processes.iter().map(|one| one.cpu_ns).sum())
     }
 
     /// Returns the underlying stage.

@@ -19,7 +19,7 @@ const RETRY_DELAY_NS: u64 = 10_000_000;
 
 /// Sends one command after another until one is acknowledged, which implies a leader. It does not wait out any
 /// command's timeout, because gossip may lose the first command permanently.
-pub fn await_first_commit(
+pub(crate) fn await_first_commit(
     pacer: &Pacer,
     cluster: &Arc<dyn Cluster>,
     tracker: &Arc<RequestTracker>,

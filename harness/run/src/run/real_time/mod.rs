@@ -19,7 +19,7 @@ mod rung;
 mod stage;
 pub(crate) mod sweep;
 
-pub use closed::{ClosedStage, check_operations};
-pub use first_commit::await_first_commit;
+pub use closed::ClosedStage;
+pub(crate) use closed::check_operations;
 pub use generator::GeneratorPart;
 pub use stage::{RunningLoad, Stage};

@@ -13,7 +13,7 @@ use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::interrupt;
 use consensus_bench_owned::Temporary;
-use protocol_core::{AppliedLog, Cluster, Fault, FaultError, LaunchError, Observation, ReplicaId, Span};
+use protocol_core::{AppliedLog, Cluster, LaunchError, Observation, ReplicaId, Span};
 use tokio::runtime::Handle;
 
 use super::super::{Limits, RunError};
@@ -94,7 +94,7 @@ impl Stage {
     }
 
     /// Returns the cost of one flush in the logs' folder, or `None` if there are no logs.
-    pub fn fsync(&self) -> Option<FsyncCalibration> {
+    pub(crate) fn fsync(&self) -> Option<FsyncCalibration> {
         self.fsync
     }
 
@@ -111,12 +111,6 @@ impl Stage {
     ) -> Result<T, RunError> {
         let cluster = self.cluster().clone();
         self.call(what, self.limits.grace, async move { question(&*cluster) })
-    }
-
-    /// Injects a fault.
-    pub fn inject(&self, fault: Fault) -> Result<Result<(), FaultError>, RunError> {
-        let cluster = self.cluster().clone();
-        Ok(self.host.call("inject", self.limits.grace, async move { cluster.inject(fault).await })?)
     }
 
     /// Returns the cluster's time limits.
@@ -218,7 +212,7 @@ impl Stage {
     }
 
     /// Runs a future on the cluster's runtime, within `limit`.
-    pub fn call<T: Send + 'static>(
+    pub(crate) fn call<T: Send + 'static>(
         &self,
         what: &'static str,
         limit: Duration,

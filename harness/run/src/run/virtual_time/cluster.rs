@@ -103,7 +103,7 @@ impl VirtualCluster {
     }
 
     /// Checks the replicas' logs. A replica that stays behind is an error instead of a violation.
-    pub fn check_unless_behind(&mut self) -> Result<Safety, RunError> {
+    pub(crate) fn check_unless_behind(&mut self) -> Result<Safety, RunError> {
         self.clients.check()
     }
 }

@@ -33,6 +33,16 @@ fn place(name: &str, share: f64, work: &[(FunctionWork, f64)]) -> CodePlace {
     }
 }
 
+fn of_profile(profile: &Attribution, places: &FunctionCosts, source: &str) -> Vec<Recommendation> {
+    of_profiles(&[ReadProfile {
+        profile: profile.clone(),
+        places: places.clone(),
+        owners: Owners::default(),
+        temporary: BTreeMap::new(),
+        source: source.into(),
+    }])
+}
+
 fn profile() -> Attribution {
     let stacks = vec![Stack {
         thread: "cluster".into(),

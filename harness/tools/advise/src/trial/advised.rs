@@ -17,7 +17,7 @@ use super::{Goal, SettingValues, SideBySide, Trial, TrialError, TrialLength, Tri
 
 /// Returns the goal that shows the effect of a rule's change under the given load. Returns `None` if no trial of a load
 /// can show it, as with a change to the behaviour after a crash.
-pub fn goal_of(rule: &str, cell: Option<&Cell>) -> Option<Goal> {
+pub(crate) fn goal_of(rule: &str, cell: Option<&Cell>) -> Option<Goal> {
     match rule {
         // An open loop's throughput is fixed by its rate, so the gain shows in its latency.
         "batch-too-small" | "group-commit-off" | "election-too-twitchy"

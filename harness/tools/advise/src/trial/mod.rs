@@ -42,11 +42,11 @@ use thiserror::Error;
 use consensus_bench_run::settle::resize::with_sweep_size;
 use consensus_bench_run::subject::single_load_refusal;
 
-pub use advised::{goal_of, job_of_row, try_out, verify};
+pub use advised::{job_of_row, try_out, verify};
 pub use blocks::{SIGNIFICANCE, verdict_on};
-pub use consensus_bench_data::results::{Goal, Sample, SettingValues};
+pub(crate) use consensus_bench_data::results::Sample;
+pub use consensus_bench_data::results::{Goal, SettingValues};
 pub use consensus_bench_load::load_kind::LoadKind;
-pub use consensus_bench_paired::open_loop;
 pub use side_by_side::{SideBySide, TrialLength, TrialVerdict, side_by_side};
 pub use target::{P99Target, TargetError};
 pub use twin::{NOMINAL, TwinCosts, twin};
@@ -91,7 +91,7 @@ pub enum TrialError {
 
 impl TrialError {
     /// Returns whether the settings can have caused this failure, so that it counts against them.
-    pub fn is_the_settings_doing(&self) -> bool {
+    pub(crate) fn is_the_settings_doing(&self) -> bool {
         let TrialError::Run(error) = self else { return false };
         !matches!(
             error,
@@ -105,7 +105,7 @@ impl TrialError {
 }
 
 /// Returns the simulated cluster that a trial's blocks run on.
-pub fn simulation_of(trial: &Trial, seed: u64) -> Result<SimulationSpec, RunError> {
+pub(crate) fn simulation_of(trial: &Trial, seed: u64) -> Result<SimulationSpec, RunError> {
     virtual_block::spec(trial, &trial.job, seed)
 }
 
@@ -199,13 +199,13 @@ impl Trial {
     }
 
     /// Refuses settings that the protocol does not have, that are out of range, or that break a constraint.
-    pub fn check_settings(&self, settings: &SettingValues) -> Result<(), LaunchError> {
+    pub(crate) fn check_settings(&self, settings: &SettingValues) -> Result<(), LaunchError> {
         self.with(settings).check_settings()
     }
 
     /// Returns a tunable's effective value under these settings, or `None` if the protocol has no such tunable. A
     /// timing tunable that is not set has the scenario's value.
-    pub fn in_force(&self, settings: &SettingValues, name: &str) -> Option<f64> {
+    pub(crate) fn in_force(&self, settings: &SettingValues, name: &str) -> Option<f64> {
         let job = self.with(settings);
         let protocol = job.protocol.descriptor();
         let tunable = protocol.tunables.iter().find(|tunable| tunable.name == name)?;

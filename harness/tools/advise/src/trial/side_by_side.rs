@@ -89,12 +89,12 @@ pub struct SideBySide {
 
 impl SideBySide {
     /// Returns a metric's median with the change, or `None` if no block has the metric.
-    pub fn changed_median(&self, metric: &str) -> Option<f64> {
+    pub(crate) fn changed_median(&self, metric: &str) -> Option<f64> {
         metric_median(&self.changed, metric)
     }
 
     /// Returns a metric's median without the change, or `None` if no block has the metric.
-    pub fn base_median(&self, metric: &str) -> Option<f64> {
+    pub(crate) fn base_median(&self, metric: &str) -> Option<f64> {
         metric_median(&self.base, metric)
     }
 

@@ -80,13 +80,13 @@ impl TwinCosts {
     }
 
     /// Returns the machine's fingerprint and the time of its calibration, or `None` for nominal costs.
-    pub fn identity(&self) -> Option<(String, u64)> {
+    pub(crate) fn identity(&self) -> Option<(String, u64)> {
         let known = self.calibration.as_ref()?;
         Some((known.machine.fingerprint.clone(), known.calibrated_unix_s))
     }
 
     /// Returns whether the costs were measured on this machine.
-    pub fn is_calibrated(&self) -> bool {
+    pub(crate) fn is_calibrated(&self) -> bool {
         self.calibration.is_some()
     }
 
@@ -96,7 +96,7 @@ impl TwinCosts {
     }
 
     /// Returns a simulated cluster with the scenario's size and links.
-    pub fn spec(&self, job: &Job, seed: u64) -> Result<SimulationSpec, RunError> {
+    pub(crate) fn spec(&self, job: &Job, seed: u64) -> Result<SimulationSpec, RunError> {
         let scenario = &self.scenario;
         let replicas = scenario.replicas;
         let mut link = scenario.network_spec().link;

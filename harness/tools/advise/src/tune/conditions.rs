@@ -27,7 +27,7 @@ pub fn conditions(trial: &Trial, program: &str, fingerprint: &str) -> TrialCondi
 
 /// Returns an identifier of this build of the program, based on its executable file. Another build's trials cannot be
 /// reused, because it may have another version of an adapter or other optimisation settings.
-pub fn this_program() -> String {
+pub(crate) fn this_program() -> String {
     let file = std::env::current_exe().and_then(|path| path.metadata());
     let identity = file.map(|file| (file.len(), file.modified().ok()));
     format!("{}|{:?}", env!("CARGO_PKG_VERSION"), identity.ok())

@@ -34,7 +34,8 @@ use consensus_bench_model::calibration::Calibration;
 
 pub use adapt::live;
 pub(crate) use adapt::{adapt, adaptation_s, job_of_adaptation, rates_of_phases};
-pub use conditions::{conditions, this_program};
+pub use conditions::conditions;
+pub(crate) use conditions::this_program;
 pub use live_run::{LiveOptions, LiveRun};
 pub use search::{Proposal, SearchResults};
 pub use space::{Dimension, Space, SpaceError};
@@ -295,7 +296,11 @@ fn run_search(
 
 /// Returns the virtual-time twin that the search runs instead of the trial. Returns `None` if the scenario's own clock
 /// was requested or is virtual already, or if the twin does not run.
-pub fn simulated(trial: &Trial, options: &TuneOptions, calibration: Option<&Calibration>) -> Option<Trial> {
+pub(crate) fn simulated(
+    trial: &Trial,
+    options: &TuneOptions,
+    calibration: Option<&Calibration>,
+) -> Option<Trial> {
     if options.clock == SearchClock::Own {
         return None;
     }

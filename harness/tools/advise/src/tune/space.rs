@@ -109,7 +109,8 @@ impl Space {
     }
 
     /// Creates a space with these dimensions.
-    pub fn new(dimensions: Vec<Dimension>) -> Space {
+    #[cfg(test)]
+    pub(crate) fn new(dimensions: Vec<Dimension>) -> Space {
         Space { dimensions }
     }
 
@@ -135,7 +136,7 @@ impl Space {
     }
 
     /// Returns the point of these settings, or `None` if a name is not a dimension or a value is not a level.
-    pub fn point(&self, settings: &SettingValues) -> Option<Point> {
+    pub(crate) fn point(&self, settings: &SettingValues) -> Option<Point> {
         let mut point = self.base();
         for (name, value) in settings {
             let place = self.dimensions.iter().position(|one| one.tunable.name == name)?;

@@ -77,7 +77,7 @@ impl Tuning {
     }
 
     /// Returns the previous settings combined with a finalist's changes.
-    pub fn settings_with(&self, finalist: &Finalist) -> SettingValues {
+    pub(crate) fn settings_with(&self, finalist: &Finalist) -> SettingValues {
         let mut settings = self.settings.clone();
         settings.extend(finalist.changes.iter().map(|change| (change.name.clone(), change.to)));
         settings

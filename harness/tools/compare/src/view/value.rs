@@ -32,7 +32,7 @@ pub fn values(report: &Report) -> impl Iterator<Item = Value<'_>> {
         .flat_map(|tier| tier.findings.iter().map(|finding| Value { tier: tier.tier, finding }))
 }
 
-/// Returns a finding's verdict as the released comparisons have it.
+/// Returns a finding's verdict as the JSON of a comparison has it.
 pub fn verdict_of(finding: &Finding) -> Verdict {
     match finding.verdict {
         FindingVerdict::Regressed => Verdict::Worse,
@@ -91,7 +91,7 @@ impl<'a> Value<'a> {
     }
 
     /// Returns whether the finding counts against the change without being allowed to block it.
-    pub fn is_warning(&self) -> bool {
+    pub(crate) fn is_warning(&self) -> bool {
         self.finding.effect != VerdictEffect::Block && self.objection().is_some()
     }
 
@@ -111,7 +111,7 @@ impl<'a> Value<'a> {
     }
 
     /// Returns whether both sides have the same count, or are the same program.
-    pub fn is_equal(&self) -> bool {
+    pub(crate) fn is_equal(&self) -> bool {
         self.finding.verdict == FindingVerdict::Passed
             && self.finding.base == self.finding.head
             && (self.is_count() || self.finding.shift.is_none())
@@ -223,7 +223,7 @@ impl<'a> Value<'a> {
     }
 
     /// Orders values by their severity, then by how much users care about their costs, and then by the size of the change.
-    pub fn by_importance(&self, other: &Value<'_>) -> Ordering {
+    pub(crate) fn by_importance(&self, other: &Value<'_>) -> Ordering {
         let key = |value: &Value<'_>| (value.severity(), value.cost_key().map(rank_of));
         key(self).cmp(&key(other)).then(self.by_size(other))
     }

@@ -9,7 +9,7 @@ use consensus_bench_judge::report::{
 use consensus_bench_table::quantity::NOTHING;
 
 /// The mark of an inconclusive value in the grid.
-pub const INCONCLUSIVE_MARK: &str = "?";
+pub(crate) const INCONCLUSIVE_MARK: &str = "?";
 
 /// The number of characters with which a commit is shown.
 const SHORT_HASH_LEN: usize = 10;
@@ -110,7 +110,7 @@ pub(super) fn rank_of(key: &Key) -> usize {
 }
 
 /// Returns the word for a cost, such as `CPU time`. A cost without one has its metric's name.
-pub fn cost_name(key: &Key) -> String {
+pub(crate) fn cost_name(key: &Key) -> String {
     let listed = COSTS
         .get(rank_of(key))
         .map(|(known, word, _)| if word.is_empty() { known.quantity().head } else { word });
@@ -124,7 +124,7 @@ pub fn cost_name(key: &Key) -> String {
 }
 
 /// Returns the part of its row that a metric belongs to, such as `5 replicas`.
-pub fn place_of(key: &Key) -> Option<String> {
+pub(crate) fn place_of(key: &Key) -> Option<String> {
     let part = match key.part() {
         Part::Size(replicas) => format!("{replicas} replicas"),
         part => part.in_words(),
@@ -135,7 +135,7 @@ pub fn place_of(key: &Key) -> Option<String> {
 }
 
 /// Returns the word for a finding's verdict.
-pub fn verdict_name(finding: &Finding) -> &'static str {
+pub(crate) fn verdict_name(finding: &Finding) -> &'static str {
     match (finding.verdict, finding.harm()) {
         (_, Some(Harm::Crash)) => "crash",
         (_, Some(Harm::Stall)) => "stall",

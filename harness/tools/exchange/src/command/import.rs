@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::import::{
-    Imported, Options, SuppliedDetails, ViolationReport, findings_page, import_with_findings, imported_table,
-    put_beside, put_files_beside,
+    Imported, Options, ViolationReport, findings_page, import, imported_table, put_beside, put_files_beside,
 };
 use clap::{Args, ValueEnum};
 use consensus_bench_data::escape::printable;
@@ -85,13 +84,16 @@ impl Import {
             IsolationFlag::Serializable => IsolationLevel::Serializable,
             IsolationFlag::StrictSerializable => IsolationLevel::StrictlySerializable,
         };
-        let mut options =
-            Options::from(SuppliedDetails { name: self.name.clone(), ns_per_unit: self.unit.ns(), promise });
-        options.ns_per_time = self.time_unit.ns();
-        options.initial = self.initial.clone();
+        let options = Options {
+            name: self.name.clone(),
+            ns_per_unit: self.unit.ns(),
+            promise,
+            ns_per_time: self.time_unit.ns(),
+            initial: self.initial.clone(),
+        };
         // Resolve the destination first, because reading the files may take a long time.
         let folder = self.beside.as_deref().map(run_folder).transpose()?;
-        let read: Vec<_> = self.files.iter().map(|file| import_with_findings(file, &options)).collect();
+        let read: Vec<_> = self.files.iter().map(|file| import(file, &options)).collect();
         let has_violation = read.iter().flatten().any(|(imported, _)| imported.is_unsafe());
         if has_violation {
             record_violation();

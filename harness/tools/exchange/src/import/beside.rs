@@ -33,7 +33,7 @@ fn read(folder: &Path) -> Result<Beside, FileError> {
 }
 
 /// Stores imported results with a run, whose report then shows them. Replaces earlier results of the same name.
-pub fn put_beside(folder: &Path, new: Vec<Imported>) -> Result<(), FileError> {
+pub(crate) fn put_beside(folder: &Path, new: Vec<Imported>) -> Result<(), FileError> {
     let mut kept = read(folder)?;
     kept.imported.retain(|old| new.iter().all(|new| new.name != old.imported.name));
     kept.imported.extend(new.into_iter().map(|imported| Kept { imported, file: None }));
@@ -44,7 +44,10 @@ pub fn put_beside(folder: &Path, new: Vec<Imported>) -> Result<(), FileError> {
 ///
 /// Importing a file again replaces its earlier results. If a file in another folder has the same name, the folder's
 /// name is added as a prefix.
-pub fn put_files_beside(folder: &Path, new: Vec<(PathBuf, Imported)>) -> Result<Vec<String>, FileError> {
+pub(crate) fn put_files_beside(
+    folder: &Path,
+    new: Vec<(PathBuf, Imported)>,
+) -> Result<Vec<String>, FileError> {
     let mut kept = read(folder)?;
     let mut names = Vec::with_capacity(new.len());
     for (path, mut imported) in new {

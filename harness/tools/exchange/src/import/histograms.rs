@@ -32,7 +32,7 @@ pub(super) fn read(text: &str, options: &Options) -> Option<Result<ParsedFile, S
     let has_histogram =
         |line: &str| line.rsplit(',').next().is_some_and(|last| last.starts_with(BASE64_PREFIX));
     let is_log = text.lines().any(|line| line.starts_with(HEADERS[0]) || has_histogram(line));
-    is_log.then(|| parse_log(text, options.known.ns_per_unit))
+    is_log.then(|| parse_log(text, options.ns_per_unit))
 }
 
 pub(super) fn is_result(line: &str) -> bool {

@@ -34,9 +34,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
 
-pub use beside::{beside, put_beside, put_files_beside};
+pub use beside::beside;
+pub(crate) use beside::{put_beside, put_files_beside};
 pub(crate) use finding::{ViolationReport, findings_page};
-pub use text::{HEADS, cells, imported_table, safety};
+pub(crate) use text::imported_table;
+pub use text::{HEADS, cells, safety};
 pub use verdict::HistoryVerdict;
 
 /// The results imported from one file.
@@ -76,7 +78,7 @@ impl Imported {
     }
 
     /// Returns whether the file has responses that could not be checked.
-    pub fn is_unchecked(&self) -> bool {
+    pub(crate) fn is_unchecked(&self) -> bool {
         self.verdict.as_ref().is_some_and(|verdict| !verdict.undecided.is_empty())
     }
 }
@@ -96,23 +98,15 @@ impl ImportedRow {
     }
 }
 
-/// Information about a file that the user has to supply.
+/// The information about a file that only the user can supply.
 #[derive(Clone, Debug)]
-pub struct SuppliedDetails {
+pub struct Options {
     /// The name for the results. The default is the file's name.
     pub name: Option<String>,
     /// Nanoseconds in one unit of a histogram's values.
     pub ns_per_unit: f64,
     /// The isolation level that the system guarantees for transactions.
     pub promise: IsolationLevel,
-}
-
-/// Options for reading files.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Options {
-    /// The information that the user supplies about the files.
-    pub known: SuppliedDetails,
     /// Nanoseconds in one unit of a history's times, if they are numbers rather than dates.
     pub ns_per_time: f64,
     /// The initial value of a history's objects, in the history's notation. For sets and queues it is a list of
@@ -120,9 +114,15 @@ pub struct Options {
     pub initial: Option<String>,
 }
 
-impl From<SuppliedDetails> for Options {
-    fn from(known: SuppliedDetails) -> Options {
-        Options { known, ns_per_time: 1.0, initial: None }
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            name: None,
+            ns_per_unit: 1.0,
+            promise: IsolationLevel::StrictlySerializable,
+            ns_per_time: 1.0,
+            initial: None,
+        }
     }
 }
 
@@ -216,18 +216,8 @@ const READERS: [Reader; 8] = [
     },
 ];
 
-/// Reads a file in any of the known formats.
-pub fn import(path: &Path, known: &SuppliedDetails) -> Result<Imported, ImportError> {
-    import_with(path, &known.clone().into())
-}
-
-/// Reads a file in any of the known formats with the given options. The file may be compressed.
-pub fn import_with(path: &Path, options: &Options) -> Result<Imported, ImportError> {
-    import_with_findings(path, options).map(|(imported, _)| imported)
-}
-
-/// Reads a file like `import_with`, and also returns the operations involved in its first violations.
-pub(crate) fn import_with_findings(
+/// Reads a file in any of the known formats, which may be compressed. Also returns the operations involved in its first violations.
+pub(crate) fn import(
     path: &Path,
     options: &Options,
 ) -> Result<(Imported, Vec<ViolationReport>), ImportError> {
@@ -235,12 +225,7 @@ pub(crate) fn import_with_findings(
 }
 
 /// Parses the text of a file. `path` is used only for the default name and in errors.
-pub fn parse(path: &Path, text: &str, known: &SuppliedDetails) -> Result<Imported, ImportError> {
-    parse_with(path, text, &known.clone().into())
-}
-
-/// Parses the text of a file with the given options. `path` is used only for the default name and in errors.
-pub fn parse_with(path: &Path, text: &str, options: &Options) -> Result<Imported, ImportError> {
+pub fn parse(path: &Path, text: &str, options: &Options) -> Result<Imported, ImportError> {
     read(path, text, options).map(|(imported, _)| imported)
 }
 
@@ -264,7 +249,7 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Vio
         if !rows.iter().all(ImportedRow::is_finite) {
             return Err(damaged("a number is too large".into()));
         }
-        let name = options.known.name.clone().unwrap_or_else(stem);
+        let name = options.name.clone().unwrap_or_else(stem);
         return Ok((Imported { name, tool: tool.into(), rows, verdict }, findings));
     }
     let unusable = |reason: &str| Err(ImportError::Unusable { path: path.into(), reason: printable(reason) });

@@ -77,7 +77,7 @@ fn join_first_few(all: &[String]) -> String {
 }
 
 /// Formats the results of one file for a terminal. The numbers are omitted if a guarantee was violated.
-pub fn imported_table(imported: &Imported) -> String {
+pub(crate) fn imported_table(imported: &Imported) -> String {
     let heading = format!("{} ({})\n", printable(&imported.name), imported.tool);
     let safety = printable(&safety(imported));
     if imported.is_unsafe() {

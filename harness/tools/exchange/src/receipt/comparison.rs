@@ -23,7 +23,6 @@ const MIN_CYCLES_TO_DIFFER: u32 = 5;
 
 /// The kind of a number, which determines how it is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ComparisonKind {
     /// Whether the safety check passed.
     Safety,
@@ -39,7 +38,6 @@ pub enum ComparisonKind {
 
 /// The result of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum NumberVerdict {
     /// The numbers are equal, or within their margin.
     Agrees,
@@ -53,7 +51,6 @@ pub enum NumberVerdict {
 
 /// A number in a receipt.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum Value {
     /// A value with its interval.
     Bounded(ValueWithInterval),
@@ -63,7 +60,6 @@ pub enum Value {
 
 /// The comparison of one number between a receipt and a new run.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct ComparedNumber {
     /// The row, as `scenario/protocol`.
     pub row: String,
@@ -85,7 +81,6 @@ pub struct ComparedNumber {
 
 /// The comparison of a receipt with a new run.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct ReceiptComparison {
     /// Every number that either of them has.
     pub numbers: Vec<ComparedNumber>,

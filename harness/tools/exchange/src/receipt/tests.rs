@@ -53,20 +53,10 @@ fn digest_survives_reformatting_and_reencoding() {
 }
 
 #[test]
-fn check_accepts_slower_machine_but_not_slower_protocol() {
-    use Holds::*;
+fn another_machine_is_named_with_what_it_may_change() {
     let claimed = receipt(100.0, 300.0, 4.0);
-    let verdicts = |other: &Receipt| {
-        let all = claimed.check(other);
-        [Expectation::Equal, Expectation::Ratio, Expectation::Own]
-            .map(|kind| all.iter().rfind(|one| one.expectation == kind).unwrap().holds())
-    };
-    assert_eq!(verdicts(&receipt(200.0, 630.0, 4.0)), [Equal, Within, Differs]);
-    assert_eq!(verdicts(&receipt(60.0, 305.0, 4.000_001)), [Differs, Differs, Within]);
     let mut other = claimed.clone();
-    other.rows.pop();
     other.manifest.machine.cores = 999;
-    assert_eq!(verdicts(&other), [Missing; 3]);
     assert!(claimed.differences(&other)[0].contains("999 here; may change rates"));
 }
 

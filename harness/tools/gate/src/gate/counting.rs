@@ -9,7 +9,7 @@ use std::time::Instant;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::results::{ExactResult, ScenarioResult, reason_not_to_compare};
-use consensus_bench_data::scenario::{Scenario, ScenarioError, Scenarios, Work};
+use consensus_bench_data::scenario::{Scenario, ScenarioError, Work};
 use consensus_bench_data::topology;
 use consensus_bench_explore::{ExploreError, check_determinism_of};
 use consensus_bench_load::interrupt;
@@ -23,12 +23,12 @@ use consensus_bench_run::place::is_server;
 use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::run::{Limits, stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
-use consensus_bench_run::workloads::{CodePath, PLAIN_SEED, Workload, WorkloadOutcome};
+use consensus_bench_run::workloads::{PLAIN_SEED, Workload, WorkloadOutcome};
 use protocol_core::{LaunchError, locked};
 
 use super::error::GateError;
 use super::workloads::{CountedWorkload, values_of};
-use crate::policy::{ExactPolicy, PATHS_NAME, Policy};
+use crate::policy::{ExactPolicy, Policy};
 
 /// The reason given for a row that was not counted because the caller's time limit had passed.
 const OUT_OF_TIME_REASON: &str =
@@ -111,18 +111,6 @@ impl Counts {
             .iter()
             .any(|result| row_of(result) == row && why(result).as_deref() == Some(OUT_OF_TIME_REASON))
     }
-}
-
-/// Returns the built-in scenarios that the policy counts, some of them again under other seeds.
-pub fn built_in_scenarios(policy: &ExactPolicy) -> Result<Vec<Scenario>, ScenarioError> {
-    let all = Scenarios::of_profile("quick")?;
-    with_seeds(policy, |names| {
-        names
-            .iter()
-            .filter(|name| *name != PATHS_NAME && CodePath::named(name).is_none())
-            .map(|name| all.take(name))
-            .collect()
-    })
 }
 
 /// Returns the scenarios that the policy counts, from its own files and the built-in scenarios.

@@ -74,7 +74,7 @@ pub enum GateError {
 
 impl GateError {
     /// Returns the exit code, which distinguishes a usage error, a missing baseline and a failure.
-    pub fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         match self {
             GateError::Policy(_)
             | GateError::Suite(_)

@@ -53,25 +53,18 @@ pub use crate::policy::row;
 pub use crate::{policy, report};
 pub use batch::{BatchResult, run_schedules};
 pub use consensus_bench_data::escape::as_typed;
-pub use consensus_bench_explore::ExploreError;
-pub use consensus_bench_judge::benchmark::CLIENTS;
-pub use consensus_bench_judge::committed::{ReferenceSource, UnitAndDirection, judge_values};
-pub use consensus_bench_paired::PAIRED_METRICS;
-pub use counting::{Counts, built_in_scenarios, count_rows, counted_scenarios, reason_not_countable};
+pub use counting::{Counts, count_rows, counted_scenarios, reason_not_countable};
 pub(crate) use coverage::{CoverageError, measure_coverage};
 pub use error::GateError;
 pub use known_change::change_between;
-pub use named::false_verdicts;
+pub(crate) use named::false_verdicts;
 pub(crate) use named::{Choice, compare_programs, compare_protocols};
 pub use options::{GateOptions, head_target};
 pub(crate) use prove::PROOF_STEPS;
+pub(crate) use prove::SCHEDULES;
 pub use prove::{
-    Conformance, FailedTest, Library, PROOF_SCHEMA_VERSION, Patch, PatchError, Proof, ProofVerdict,
-    ProveError, ProveOptions, SCHEDULES, prove,
+    Conformance, FailedTest, Library, Patch, PatchError, Proof, ProofVerdict, ProveError, ProveOptions, prove,
 };
-pub use record::judge_counts;
 pub(crate) use run::{Ended, hang_report, run_gate_as_head};
-pub use run::{Programs, judge_built, run_gate};
-pub use safety::judge_safety;
-pub use targets::judge_targets;
+pub use run::{Programs, judge_built};
 pub use workloads::{CountedWorkload, count_named};

@@ -150,7 +150,7 @@ fn report_of(findings: &Findings, sides: [String; 2], names: &Choice, options: &
 
 /// Compares a server with itself, in this many `comparisons`, resampled from `rounds` rounds on this machine. Returns
 /// the number of false alarms, or the reason why the server can't be run.
-pub fn false_verdicts(
+pub(crate) fn false_verdicts(
     server: &Registration,
     scenario: &Scenario,
     policy: &PairedPolicy,

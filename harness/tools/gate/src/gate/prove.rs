@@ -40,11 +40,11 @@ pub use conformance::{Conformance, FailedTest};
 pub(super) use counts::{ChangedCount, Role};
 pub(crate) use json::ProofJson;
 pub use library::{Library, Patch, PatchError};
-pub use verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
+pub use verdict::{Proof, ProofVerdict};
 
 /// The default number of fault schedules of each kind: plain, varied, wide, and Byzantine if the protocol tolerates
 /// that.
-pub const SCHEDULES: u64 = 10_000;
+pub(crate) const SCHEDULES: u64 = 10_000;
 /// The length of a commit hash in commands.
 const SHORT_HASH_LEN: usize = 12;
 
@@ -97,7 +97,7 @@ pub enum ProveError {
 
 impl ProveError {
     /// Returns the exit code.
-    pub fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         match self {
             ProveError::Gate(error) => error.exit_code(),
             ProveError::Part(ChildError::Interrupted) => EXIT_INTERRUPTED,

@@ -282,7 +282,7 @@ fn unit_and_direction(counted: &Counts, row: &str, metric: &str) -> Option<UnitA
 
 /// Compares the counts of one seed with the committed counts, or with those of the base commit. `base_committed` are the base's
 /// committed counts. Where the head's committed counts differ from them, the change is declared.
-pub fn judge_counts(
+pub(crate) fn judge_counts(
     counted: &Counts,
     reference: &ExactValues,
     committed: bool,

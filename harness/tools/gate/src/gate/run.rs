@@ -34,18 +34,6 @@ use crate::report::{
 const UNBUILT_REASON: &str = "the sources have changed, but the head's program is the base's; if the change needs a cargo feature, add \
     that to `arguments` in [build] of the policy";
 
-/// Runs the tiers on the selected protocols of a suite, and returns the report. If one of several tiers fails, the
-/// findings of the others are kept. An interrupt is an error, unless a violation was found before it. `progress` is
-/// called with the current step. The suite is taken for the head's, so build the calling program as the policy says.
-pub fn run_gate(
-    suite: &Suite,
-    store: &Store,
-    options: &GateOptions,
-    progress: impl Fn(&str) + Sync,
-) -> Result<Report, GateError> {
-    run_tiers(suite, store, options, Checkouts::find(store, options)?, progress)
-}
-
 /// The way in which the running program ends its part of a gate.
 pub(crate) enum Ended {
     Judged(Box<Report>),

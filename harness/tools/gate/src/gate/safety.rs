@@ -10,7 +10,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_paired::request::Schedules;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::stoppable;
-use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::suite::Registration;
 use protocol_core::LaunchError;
 
 use super::accepted::Acceptances;
@@ -118,19 +118,6 @@ fn safety_report(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> T
         None => TierStatus::Ran,
     };
     TierReport { status, judged, findings, notes, ..empty_report(Tier::Safety) }
-}
-
-/// Runs the schedules. Returns the number that were run, the findings, and notes on protocols that could not be run.
-pub fn judge_safety(
-    suite: &Suite,
-    policy: &SafetyPolicy,
-    progress: impl Fn(&str),
-) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
-    let mut seeds =
-        SeedRunner { policy, shard: None, accepted: &Acceptances::default(), folder: None, base: None };
-    let mut found = SafetyResults::default();
-    seeds.judge(&Vec::from_iter(suite.all()), &mut found, &progress)?;
-    Ok((found.judged, found.findings, found.notes))
 }
 
 /// The seeds of one run of the tier.

@@ -159,15 +159,8 @@ impl<'a> Checkouts<'a> {
         }
         let build = self.build_of(HEAD);
         if let Some([_, tree]) = &self.trees {
-            let build_commit = || {
-                tree.build_with_progress(
-                    HEAD,
-                    &build.arguments,
-                    &build.program,
-                    &self.target(HEAD),
-                    &built_one,
-                )
-            };
+            let build_commit =
+                || tree.build(HEAD, &build.arguments, &build.program, &self.target(HEAD), &built_one);
             return Ok(self.working_as_head(&built_one).map_or_else(build_commit, Ok)?);
         }
         let working = WorkingBuild::find(&source::workspace(self.store), &self.store.home.join(FOLDER))
@@ -242,7 +235,7 @@ impl<'a> Checkouts<'a> {
             let links =
                 working.map(|working| NeighbourLinks::create(&working, root, &folder)).unwrap_or_default();
             let tree = |side: &str, commit: &str| {
-                head.repository.worktree_of(&head.workspace_path, commit, &folder.join(side))
+                head.repository.worktree(&head.workspace_path, commit, &folder.join(side))
             };
             let trees = [tree(BASE, &base.commit)?, tree(HEAD, &head.commit)?];
             let toolchains = compare_toolchains(&trees)?;
@@ -308,13 +301,7 @@ impl<'a> Checkouts<'a> {
         let arguments: Vec<_> =
             build.arguments.iter().cloned().chain(packages.iter().map(with_assertions)).collect();
         let built_one = |package: &str| progress(&format!("building {name}: {package}"));
-        Ok(Some(tree.build_with_progress(
-            &name,
-            &arguments,
-            &build.program,
-            &self.target(side),
-            &built_one,
-        )?))
+        Ok(Some(tree.build(&name, &arguments, &build.program, &self.target(side), &built_one)?))
     }
 
     /// Builds the program of a side in its own target directory. Returns `None` without a base.
@@ -338,7 +325,7 @@ impl<'a> Checkouts<'a> {
         } else if let Some(working) = may_serve.then(|| self.working_as_head(&built_one)).flatten() {
             working
         } else {
-            tree.build_with_progress(&name, &build.arguments, &build.program, &self.target(side), &built_one)?
+            tree.build(&name, &build.arguments, &build.program, &self.target(side), &built_one)?
         };
         let programs = self.store.home.join(FOLDER).join("programs");
         let program = programs.join(side);

@@ -81,17 +81,12 @@ pub fn workspace(store: &Store) -> PathBuf {
 
 /// A git repository.
 #[derive(Clone, Debug)]
-pub struct Repository {
+pub(crate) struct Repository {
     /// Its top folder.
     pub root: PathBuf,
 }
 
 impl Repository {
-    /// Returns the repository of the current folder.
-    pub fn here() -> Result<Repository, SourceError> {
-        Self::of(Path::new("."))
-    }
-
     /// Returns the repository that a folder belongs to.
     pub fn of(folder: &Path) -> Result<Repository, SourceError> {
         let root = stdout_text(&git(folder, &["rev-parse", "--show-toplevel"])?);
@@ -100,7 +95,7 @@ impl Repository {
 
     /// Returns a folder's path within the repository. It is empty for the top folder and for folders outside the
     /// repository.
-    pub fn place_of(&self, folder: &Path) -> PathBuf {
+    pub(crate) fn place_of(&self, folder: &Path) -> PathBuf {
         let (Ok(root), Ok(folder)) = (self.root.canonicalize(), folder.canonicalize()) else {
             return PathBuf::new();
         };
@@ -108,7 +103,7 @@ impl Repository {
     }
 
     /// Returns the full hash of a commit.
-    pub fn commit(&self, name: &str) -> Result<String, SourceError> {
+    pub(crate) fn commit(&self, name: &str) -> Result<String, SourceError> {
         let commit = format!("{name}^{{commit}}");
         // `--end-of-options` keeps a name that begins with a dash from being read as a flag.
         let found = git(&self.root, &["rev-parse", "--verify", "--quiet", "--end-of-options", &commit]);
@@ -120,7 +115,7 @@ impl Repository {
 
     /// Returns the merge base of two commits, or `other` itself if `commit` is its ancestor. Returns `None` if they
     /// have no common ancestor here, as in a shallow clone.
-    pub fn left_at(&self, other: &str, commit: &str) -> Option<String> {
+    pub(crate) fn left_at(&self, other: &str, commit: &str) -> Option<String> {
         let ancestor = stdout_text(&git(&self.root, &["merge-base", other, commit]).ok()?);
         Some(if ancestor == commit { other.into() } else { ancestor })
     }
@@ -180,7 +175,7 @@ impl Repository {
 
     /// Returns the first parent of `commit` if it is GitHub's merge of a pull request into its latest base, which
     /// GitHub checks out by default.
-    pub fn merged_into(&self, commit: &str) -> Option<String> {
+    pub(crate) fn merged_into(&self, commit: &str) -> Option<String> {
         let object = stdout_text(&git(&self.root, &["cat-file", "commit", commit]).ok()?);
         let (header, message) = object.split_once("\n\n")?;
         let mut parents = header.lines().filter_map(|line| line.strip_prefix("parent "));
@@ -192,7 +187,7 @@ impl Repository {
 
     /// Refuses a working tree with changes. An untracked file counts only if cargo or the gate would read it without
     /// being told to. A lock file does not count, because cargo rewrites a stale one before the gate starts.
-    pub fn check_clean(&self) -> Result<(), SourceError> {
+    pub(crate) fn check_clean(&self) -> Result<(), SourceError> {
         let status = ["status", "--porcelain", "-z", "--untracked-files=no", "--ignore-submodules=untracked"];
         // Each entry begins with two letters and a space.
         let changed = entries(&self.root, &status)?
@@ -225,7 +220,7 @@ impl Repository {
     }
 
     /// Returns a file's content at a commit, or `None` if the commit has no such file.
-    pub fn file_at(&self, commit: &str, path: &str) -> Option<Vec<u8>> {
+    pub(crate) fn file_at(&self, commit: &str, path: &str) -> Option<Vec<u8>> {
         if commit == WORKING_TREE {
             return std::fs::read(self.root.join(path)).ok();
         }
@@ -235,12 +230,13 @@ impl Repository {
 
     /// Checks out a commit in `folder`, after removing what a killed run left there. Fails if anything else is there. The
     /// folder is removed on drop. Files that are unchanged since the last worktree in this folder keep their modification times.
-    pub fn worktree(&self, commit: &str, folder: &Path) -> Result<Worktree, SourceError> {
-        self.worktree_of(Path::new(""), commit, folder)
-    }
-
-    /// Checks out a commit like `worktree`, for a workspace at the path `place` within the repository.
-    pub fn worktree_of(&self, place: &Path, commit: &str, folder: &Path) -> Result<Worktree, SourceError> {
+    /// The workspace is at the path `place` within the repository.
+    pub(crate) fn worktree(
+        &self,
+        place: &Path,
+        commit: &str,
+        folder: &Path,
+    ) -> Result<Worktree, SourceError> {
         // Normalise the path, because joining an empty `place` adds a trailing slash.
         let workspace = folder.join(place).components().collect();
         let reserved = std::fs::create_dir_all(folder.parent().unwrap_or(folder))
@@ -262,7 +258,7 @@ impl Repository {
 
 /// A commit in a folder. Dropping it removes the folder.
 #[derive(Debug)]
-pub struct Worktree {
+pub(crate) struct Worktree {
     root: PathBuf,
     /// The top folder of the checkout.
     pub(super) top: PathBuf,
@@ -273,17 +269,6 @@ pub struct Worktree {
 }
 
 impl Worktree {
-    /// Copies the lock file of `other` if this commit has none, so that both sides have the same dependencies.
-    pub fn lend_lock_file(&self, other: &Worktree) -> Result<(), SourceError> {
-        lock_file::lend(&other.folder, &self.folder)
-    }
-
-    /// Returns whether another commit has the same lock file.
-    pub fn has_lock_file_of(&self, other: &Worktree) -> bool {
-        let lock = |tree: &Worktree| std::fs::read(tree.folder.join(lock_file::FILE)).ok();
-        lock(self) == lock(other)
-    }
-
     /// Returns the name of the toolchain that builds this commit, or `None` without rustup, and the text of the file in
     /// which the commit chooses one. `name` identifies the side in errors.
     pub(super) fn toolchain(&self, name: &str) -> Result<(Option<String>, Option<Vec<u8>>), SourceError> {
@@ -295,18 +280,8 @@ impl Worktree {
 
     /// Builds a program in the target directory `target`, optimised and with the lock file unchanged, and returns its
     /// path. `arguments` tell cargo what to build.
-    pub fn build(
-        &self,
-        name: &str,
-        arguments: &[String],
-        program: &str,
-        target: &Path,
-    ) -> Result<PathBuf, SourceError> {
-        self.build_with_progress(name, arguments, program, target, &|_| {})
-    }
-
-    /// Builds a program like `build`, and calls `progress` for each package that is built.
-    pub(super) fn build_with_progress(
+    /// `progress` is called for each package that is built.
+    pub(super) fn build(
         &self,
         name: &str,
         arguments: &[String],

@@ -91,7 +91,7 @@ impl Gate<'_> {
 
 /// Judges the results of real runs. Returns the number of metrics with a threshold, and their findings. Such a metric
 /// is reported as missing if a row lacks it while other rows have it, and so is a run that failed.
-pub fn judge_targets(rows: &[ScenarioResult], policy: &Policy) -> (usize, Vec<Finding>) {
+pub(crate) fn judge_targets(rows: &[ScenarioResult], policy: &Policy) -> (usize, Vec<Finding>) {
     let keys: BTreeSet<_> =
         rows.iter().flat_map(|result| &result.metrics).map(|metric| &metric.key).collect();
     let mut findings = Vec::new();

@@ -3,49 +3,17 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_paired::{
-    BlockQuantity, FindingVerdict, Judgement, NamedBlocks, PairedResult, Rules, SamplingPlan, SamplingPolicy,
-    is_change, pairs_of, replay, shift_of,
+    BlockQuantity, FindingVerdict, Judgement, NamedBlocks, PairedResult, SamplingPlan, is_change, pairs_of,
+    replay, shift_of,
 };
 use consensus_bench_stats::median;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::{BenchNoise, DetectedEffect};
-use crate::policy::{Policy, row, sampling_plan, with_tolerance_of_row};
-use crate::report::{Tier, VerdictEffect};
-
-/// The parameters for drawing and judging windows.
-#[derive(Clone, Copy, Debug)]
-pub struct StudyPlan {
-    /// The number of windows to draw.
-    pub windows: usize,
-    /// The number of pairs in a window's screening stage.
-    pub screen_pairs: usize,
-    /// The number of pairs in a window's confirmation stage.
-    pub confirm_pairs: usize,
-    /// The rules of verdicts.
-    pub rules: Rules,
-    /// The seed for drawing windows.
-    pub seed: u64,
-}
-
-/// A metric of one benchmark, with the arms of its rounds.
-#[derive(Clone, Debug)]
-pub struct Study<'a> {
-    /// Rounds in the order in which they ran.
-    pub rounds: &'a [NamedBlocks],
-    /// The metric's name.
-    pub metric: &'a str,
-    /// The arm that all others are compared with.
-    pub base: &'a str,
-    /// The arm that is a copy of the base.
-    pub copy: &'a str,
-    /// Slower arms, with the slow-down that was asked for.
-    pub slower: &'a [(String, f64)],
-}
 
 /// Recorded rounds, and the rules by which their windows are judged.
-pub struct RecordedSides<'a> {
+pub(crate) struct RecordedSides<'a> {
     /// The rounds, in the order in which they ran.
     pub rounds: &'a [NamedBlocks],
     /// The names of the base and its copy.
@@ -61,7 +29,7 @@ pub struct RecordedSides<'a> {
 impl RecordedSides<'_> {
     /// Returns the error rates of each quantity that got a verdict. `slower` are the slowed sides, each with the
     /// slow-down that was asked for.
-    pub fn error_rates(&self, slower: &[(String, f64)]) -> BTreeMap<String, BenchNoise> {
+    pub(crate) fn error_rates(&self, slower: &[(String, f64)]) -> BTreeMap<String, BenchNoise> {
         let [base, copy] = self.unchanged;
         let unchanged = self.replay_windows([base, copy]);
         let slowed: Vec<_> = slower.iter().map(|(side, _)| self.replay_windows([base, side])).collect();
@@ -115,58 +83,10 @@ impl RecordedSides<'_> {
     }
 }
 
-/// Judges windows of the rounds, and returns the error rates. Returns `None` if the metric was not measured, or there
-/// are too few rounds for a window.
-pub fn study_of(study: &Study<'_>, plan: &StudyPlan) -> Option<BenchNoise> {
-    let &StudyPlan {
-        windows,
-        screen_pairs,
-        confirm_pairs,
-        rules: Rules { tolerance, significance, better },
-        seed,
-    } = plan;
-    let quantity =
-        BlockQuantity::LOAD_QUANTITIES.into_iter().find(|one| one.metric.name() == study.metric)?;
-    let quantities = &[BlockQuantity { tolerance, better, needs_quiet: false, ..quantity }];
-    let policy = SamplingPolicy { significance, screen_pairs, confirm_pairs, block_ms: 0.0, run_delay: 0.0 };
-    let rounds = study.rounds;
-    let plan = &SamplingPlan::new(policy, seed);
-    let sides = RecordedSides { rounds, unchanged: [study.base, study.copy], quantities, plan, windows };
-    (rounds.len() >= screen_pairs + confirm_pairs)
-        .then(|| sides.error_rates(study.slower).remove(study.metric))?
-}
-
-/// Returns how many of `gates` simulated gates would have blocked, or `None` if there are too few rounds or a round
-/// lacks an arm. `arms` are the base, its copy and the arm that represents the head.
-pub fn blocked_unmeasured(
-    protocol: &str,
-    rounds: &[NamedBlocks],
-    arms: [&str; 3],
-    policy: &Policy,
-    (gates, seed): (usize, u64),
-) -> Option<usize> {
-    let [base, copy, head] = arms;
-    let row = &row(protocol);
-    let blocks = |one: &BlockQuantity| {
-        policy.ruling(Tier::Paired, row, one.metric.name()).effect == VerdictEffect::Block
-    };
-    let quantities = BlockQuantity::LOAD_QUANTITIES.into_iter().filter(blocks);
-    let quantities = &quantities.map(|one| with_tolerance_of_row(one, policy, row)).collect::<Vec<_>>();
-    let plan = &sampling_plan(&policy.paired, seed);
-    let sides = RecordedSides { rounds, unchanged: [base, copy], quantities, plan, windows: gates };
-    let is_blocked =
-        |result: &&PairedResult| result.metrics.values().any(|one| one.verdict == FindingVerdict::Regressed);
-    let is_complete = rounds.len() >= policy.paired.screen_pairs + policy.paired.confirm_pairs
-        && rounds.iter().all(|round| arms.iter().all(|arm| round.contains_key(*arm)));
-    is_complete.then(|| sides.replay_windows([base, head]).iter().filter(is_blocked).count())
-}
-
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::results::Better;
-
     use super::*;
-    use consensus_bench_paired::{BLOCK_VERSION, Block};
+    use consensus_bench_paired::{BLOCK_VERSION, Block, SamplingPolicy};
 
     fn rounds(count: usize, spread: f64) -> Vec<NamedBlocks> {
         let mut random = ChaCha8Rng::seed_from_u64(11);
@@ -189,33 +109,31 @@ mod tests {
             .collect()
     }
 
+    /// Returns the error rates of CPU time in 40 windows, with an arm that was asked to be a tenth slower.
+    fn noise_of(rounds: &[NamedBlocks], slower: &str) -> BenchNoise {
+        let policy = SamplingPolicy {
+            significance: 0.01,
+            screen_pairs: 10,
+            confirm_pairs: 24,
+            block_ms: 0.0,
+            run_delay: 0.0,
+        };
+        let quantities = &[BlockQuantity { tolerance: 0.05, ..BlockQuantity::CPU }];
+        let plan = &SamplingPlan::new(policy, 1);
+        let sides = RecordedSides { rounds, unchanged: ["base", "copy"], quantities, plan, windows: 40 };
+        sides.error_rates(&[(slower.into(), 0.1)]).remove("cpu_ns_per_commit").unwrap()
+    }
+
     #[test]
     fn a_slower_arm_is_blocked_and_an_unchanged_one_is_not() {
         let rounds = rounds(60, 0.02);
-        let policy = Policy::shipped().unwrap();
-        let blocked =
-            |rounds, head| blocked_unmeasured("raft-rs", rounds, ["base", "copy", head], &policy, (20, 1));
-        assert_eq!(
-            ["copy", "slow", "no such arm"].map(|head| blocked(&rounds, head)),
-            [Some(0), Some(20), None]
-        );
-        assert_eq!(blocked(&rounds[..33], "slow"), None);
+        let detected = |arm| noise_of(&rounds, arm).effects.first().map(|effect| effect.detected);
+        assert_eq!(["copy", "slow", "no such arm"].map(detected), [Some(0.0), Some(1.0), None]);
     }
 
     #[test]
     fn injected_slowdown_is_detected_without_false_alarms() {
-        let rounds = rounds(120, 0.04);
-        let slower = [("slow".to_string(), 0.1)];
-        let study = Study {
-            rounds: &rounds,
-            metric: "cpu_ns_per_commit",
-            base: "base",
-            copy: "copy",
-            slower: &slower,
-        };
-        let rules = Rules { tolerance: 0.05, significance: 0.01, better: Better::Lower };
-        let plan = StudyPlan { windows: 40, screen_pairs: 10, confirm_pairs: 24, rules, seed: 1 };
-        let noise = study_of(&study, &plan).unwrap();
+        let noise = noise_of(&rounds(120, 0.04), "slow");
         assert_eq!((noise.rounds, noise.windows, noise.false_alarms), (120, 40, 0));
         assert!(noise.detectable < 0.06, "{noise:?}");
         assert!(
@@ -230,7 +148,5 @@ mod tests {
         assert!(reason(BenchNoise { rounds: 34, ..enough.clone() }, 0.05).is_some());
         assert!(reason(enough.clone(), 0.04).unwrap().contains("a tolerance of 5 %"));
         assert!(reason(BenchNoise { windows: 3_000, false_alarms: 1, ..enough }, 0.05).is_some());
-        assert_eq!(study_of(&Study { rounds: &rounds[..33], ..study.clone() }, &plan), None);
-        assert_eq!(study_of(&Study { metric: "no_such", ..study }, &plan), None);
     }
 }

@@ -51,13 +51,13 @@ pub fn measure_machine(folder: &Path, probes: usize) -> Result<MachineTimes, Run
 
 /// Times flushes in `folder`. This is repeated after a calibration, because a disk's speed varies from minute to
 /// minute. The median wake-up time `resume_ns` is subtracted, as in a calibration.
-pub fn measure_flushes(folder: &Path, rounds: usize, resume_ns: f64) -> Result<Spread, RunError> {
+pub(crate) fn measure_flushes(folder: &Path, rounds: usize, resume_ns: f64) -> Result<Spread, RunError> {
     measure_rare_flushes(folder, rounds, resume_ns, Duration::ZERO)
 }
 
 /// Times flushes with a pause before each round. After a few idle milliseconds, a disk and its writer threads take up
 /// to twice as long.
-pub fn measure_rare_flushes(
+pub(crate) fn measure_rare_flushes(
     folder: &Path,
     rounds: usize,
     resume_ns: f64,

@@ -7,6 +7,8 @@ mod protocol_costs;
 
 pub use consensus_bench_data::scenario::WorkCosts;
 pub use consensus_bench_run::costs::*;
-pub use machine_times::{measure_flushes, measure_machine, measure_rare_flushes};
+pub use machine_times::measure_machine;
+pub(crate) use machine_times::measure_rare_flushes;
 pub use protocol_costs::is_not_simulated;
-pub use protocol_costs::{CalibrationDesign, measure_primitive, measure_protocol, slowness};
+pub(crate) use protocol_costs::slowness;
+pub use protocol_costs::{CalibrationDesign, measure_protocol};

@@ -155,7 +155,11 @@ fn measure_cell(
 
 /// Returns the factor by which a protocol's work is now slower than its calibrated costs, as the median over a few of
 /// the calibration's closed loops. Other programs can halve the speed of shared cores for minutes.
-pub fn slowness(registration: &Registration, costs: &ProtocolCosts, folder: &Path) -> Result<f64, RunError> {
+pub(crate) fn slowness(
+    registration: &Registration,
+    costs: &ProtocolCosts,
+    folder: &Path,
+) -> Result<f64, RunError> {
     let Some(first) = costs.cells.first() else { return Ok(1.0) };
     let scenario =
         Scenario { replicas: first.replicas, payload_bytes: first.payload_bytes, ..closed_scenario() };
@@ -227,7 +231,7 @@ fn measure_primitives(microbenchmarks: &[Microbenchmark]) -> WorkCosts {
 
 /// Returns the nanoseconds per repetition of `run(n)`, which repeats a primitive n times. The fastest batch is used,
 /// because noise only slows a computation down. Like commits, it is measured in CPU time if the system reports that.
-pub fn measure_primitive(run: fn(u64)) -> f64 {
+pub(crate) fn measure_primitive(run: fn(u64)) -> f64 {
     let time = |repetitions| {
         let started = Instant::now();
         let spent = CpuTimes::now();

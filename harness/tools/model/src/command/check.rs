@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::expectation::{
-    ExpectedNumbers, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush,
-    outage_of_stall,
+    ExpectedNumbers, OUTAGE_WITHIN, RATE_WITHIN, expected, keep, longest_flush, outage_of_stall,
 };
 use clap::Args;
 use clap::builder::StringValueParser;
@@ -16,6 +15,7 @@ use consensus_bench_process::output::{note, say};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 use consensus_bench_table::{Table, quantity};
+use protocol_live::{HostSurvey, Survey};
 use serde_json::json;
 
 use consensus_bench_command::failure::Failure;
@@ -187,7 +187,7 @@ fn host_problems(name: &str, host: &HostSurvey) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::expectation::Times;
+    use protocol_live::Times;
 
     use super::*;
 

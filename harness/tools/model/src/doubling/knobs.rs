@@ -29,7 +29,6 @@ pub(super) fn with_knob_doubled(job: &Job, knob: Knob) -> Option<Job> {
                 job.protocol.descriptor().tunables.iter().find(|one| one.name == COMPACTION_SETTING)?;
             *settings.entry(COMPACTION_SETTING.into()).or_insert(tunable.default) *= 2.0;
         }
-        _ => {}
     }
     let is_same = scenario == job.scenario && settings == job.settings;
     (!is_same).then(|| Job { settings, ..job.with_scenario(scenario) })

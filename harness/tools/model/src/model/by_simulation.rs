@@ -129,7 +129,7 @@ impl<'a> Simulator<'a> {
 
     /// Replaces the topology with links of this one-way delay between all replicas, with the clients next to the
     /// leader.
-    pub fn over_links_of(mut self, delay_ms: f64) -> Self {
+    pub(crate) fn over_links_of(mut self, delay_ms: f64) -> Self {
         self.surroundings.topology = None;
         self.surroundings.network.delay_ms = delay_ms;
         self

@@ -24,7 +24,7 @@ const MAX_LATENCY_SHARE_IF_BEHIND: f64 = 0.2;
 /// Returns whether a cluster that was offered `rate_per_s` for `seconds` fell behind, or `None` if the load was too
 /// short to tell. Even a cluster that keeps up answers the last requests after the load's end, so that shortfall is
 /// ignored.
-pub fn falls_behind(rate_per_s: f64, achieved_per_s: f64, p50_ns: f64, seconds: f64) -> Option<bool> {
+pub(crate) fn falls_behind(rate_per_s: f64, achieved_per_s: f64, p50_ns: f64, seconds: f64) -> Option<bool> {
     let late = p50_ns / 1e9 / seconds;
     let behind = achieved_per_s < MIN_ACHIEVED_SHARE * rate_per_s * (1.0 - late);
     (late <= if behind { MAX_LATENCY_SHARE_IF_BEHIND } else { MAX_LATENCY_SHARE }).then_some(behind)
@@ -53,7 +53,7 @@ pub struct Surroundings {
 
 impl Surroundings {
     /// Returns whether the numbers depend on the speed of the machine that measured them.
-    pub fn is_of_the_clock(&self) -> bool {
+    pub(crate) fn is_of_the_clock(&self) -> bool {
         self.topology.is_none() || self.costs.is_calibrated()
     }
 

@@ -87,20 +87,20 @@ impl CycleLaw {
     }
 
     /// Returns the peak throughput of a cluster size in commits per second, searching up to four times `most_clients`.
-    pub fn peak_per_s(&self, replicas: usize, most_clients: f64) -> f64 {
+    pub(crate) fn peak_per_s(&self, replicas: usize, most_clients: f64) -> f64 {
         let last = most_clients.max(1.0) * PEAK_SEARCH_FACTOR;
         let at = |step: u32| last.powf(f64::from(step) / f64::from(PEAK_SEARCH_STEPS));
         (0..=PEAK_SEARCH_STEPS).map(at).map(|clients| self.throughput(replicas, clients)).fold(0.0, f64::max)
     }
 
     /// Returns the cycle time with a single client, in nanoseconds.
-    pub fn alone_ns(&self, replicas: usize) -> f64 {
+    pub(crate) fn alone_ns(&self, replicas: usize) -> f64 {
         1e9 / self.throughput(replicas, 1.0)
     }
 
     /// Returns the cycle time in nanoseconds at the client count that achieves this rate, or `None` if no count does.
     /// By Little's law, an open loop at that rate has about as many commands in flight.
-    pub fn cycle_at_rate(&self, replicas: usize, per_s: f64) -> Option<f64> {
+    pub(crate) fn cycle_at_rate(&self, replicas: usize, per_s: f64) -> Option<f64> {
         let mut few = MAX_CLIENTS.recip();
         let mut many = MAX_CLIENTS;
         let is_enough = |clients: f64| self.throughput(replicas, clients) >= per_s;
@@ -152,7 +152,7 @@ impl CycleLaw {
     }
 
     /// Returns whether the weights are valid and match the terms. This is checked for laws read from a file.
-    pub fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let sums = std::iter::once(&self.mean).chain(self.quantiles.iter().flat_map(|(p50, p99)| [p50, p99]));
         sums.into_iter().all(|sum| sum.is_valid() && sum.weights.len() == self.terms.len())
     }
@@ -258,7 +258,7 @@ pub struct SizeParameters {
 }
 
 /// Returns the parameters for each cluster size, with jackknife intervals over the cells.
-pub fn parameters(chosen: &ChosenLaw<CycleLaw>, cells: &[MeasuredCell]) -> Vec<SizeParameters> {
+pub(crate) fn parameters(chosen: &ChosenLaw<CycleLaw>, cells: &[MeasuredCell]) -> Vec<SizeParameters> {
     let most = cells.iter().map(|cell| cell.load.size()).fold(1.0, f64::max);
     let with_interval = |of: &dyn Fn(&CycleLaw) -> Option<f64>| {
         let value = of(&chosen.law)?;

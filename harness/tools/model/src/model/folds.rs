@@ -62,7 +62,7 @@ impl Standing {
     }
 
     /// Returns whether predicting this position requires extrapolation.
-    pub fn is_extrapolation(self) -> bool {
+    pub(crate) fn is_extrapolation(self) -> bool {
         matches!(self, Standing::Edge | Standing::SizeBeyond)
     }
 }
@@ -108,10 +108,10 @@ pub struct Fold<L> {
 }
 
 /// A function that fits a performance law to measurements, or returns `None` if there are too few.
-pub type Fitter<L> = dyn Fn(&[MeasuredCell]) -> Option<L>;
+pub(crate) type Fitter<L> = dyn Fn(&[MeasuredCell]) -> Option<L>;
 
 /// A family of laws, represented by its fitting function.
-pub struct Candidate<L> {
+pub(crate) struct Candidate<L> {
     /// The family's name.
     pub name: String,
     /// Fits a law of this family to cells, or returns `None` if they are too few.
@@ -158,7 +158,7 @@ pub trait Predicts {
 /// there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Move {
+pub(crate) struct Move {
     /// The change of the median.
     pub p50_ns: f64,
     /// The change of the 99th percentile.
@@ -166,7 +166,7 @@ pub struct Move {
 }
 
 /// Chooses the family with the lowest leave-one-out error, or returns `None` if no family can be cross-validated.
-pub fn choose<L: Predicts + Clone>(
+pub(crate) fn choose<L: Predicts + Clone>(
     cells: &[MeasuredCell],
     candidates: &[Candidate<L>],
 ) -> Option<ChosenLaw<L>> {
@@ -210,7 +210,7 @@ fn folds_by_size<L: Predicts>(cells: &[MeasuredCell], candidate: &Candidate<L>) 
 }
 
 /// Returns the distinct cluster sizes of the cells, in ascending order.
-pub fn sizes_of(cells: &[MeasuredCell]) -> Vec<usize> {
+pub(crate) fn sizes_of(cells: &[MeasuredCell]) -> Vec<usize> {
     let mut sizes: Vec<usize> = cells.iter().map(|cell| cell.replicas).collect();
     sizes.sort_unstable();
     sizes.dedup();
@@ -276,7 +276,7 @@ pub struct ErrorSummary {
 
 impl<L: Predicts> ChosenLaw<L> {
     /// Moves all laws to another environment, keeping the errors that were measured in this one.
-    pub fn moved(&self, by: Move, replicas: usize) -> ChosenLaw<L> {
+    pub(crate) fn moved(&self, by: Move, replicas: usize) -> ChosenLaw<L> {
         self.map(|law| law.moved(by, replicas))
     }
 
@@ -293,7 +293,7 @@ impl<L: Predicts> ChosenLaw<L> {
     }
 
     /// Returns the main law and the laws of all folds.
-    pub fn laws(&self) -> impl Iterator<Item = &L> {
+    pub(crate) fn laws(&self) -> impl Iterator<Item = &L> {
         std::iter::once(&self.law).chain(self.by_cell.iter().chain(&self.by_size).map(|fold| &fold.law))
     }
 
@@ -307,7 +307,7 @@ impl<L: Predicts> ChosenLaw<L> {
     ///
     /// The interval is the jackknife+ over cells. For a size that was not measured it is taken over sizes, which is
     /// called CV+.
-    pub fn predict(
+    pub(crate) fn predict(
         &self,
         (replicas, load): (usize, ModelledLoad),
         quantity: PredictedQuantity,
@@ -334,7 +334,7 @@ impl<L: Predicts> ChosenLaw<L> {
 }
 
 /// Summarises the errors for each quantity and position that has any.
-pub fn summaries<'a>(held_out: impl Iterator<Item = &'a HeldOut> + Clone) -> Vec<ErrorSummary> {
+pub(crate) fn summaries<'a>(held_out: impl Iterator<Item = &'a HeldOut> + Clone) -> Vec<ErrorSummary> {
     let mut found = Vec::new();
     for quantity in [PredictedQuantity::Throughput, PredictedQuantity::P50, PredictedQuantity::P99] {
         for standing in Standing::ALL {

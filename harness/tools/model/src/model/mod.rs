@@ -23,8 +23,10 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 pub use cells::{MeasuredCell, MeasuredCells, ModelledLoad, Surroundings};
-pub use folds::{ChosenLaw, ErrorSummary, HeldOut, Move, PredictedQuantity, Standing};
-pub use text::{place_text, predictions, text};
+pub(crate) use folds::Move;
+pub use folds::{ChosenLaw, ErrorSummary, HeldOut, PredictedQuantity, Standing};
+pub(crate) use text::predictions;
+pub use text::{place_text, text};
 
 use consensus_bench_data::results::{Estimate, RunResults};
 use consensus_bench_data::scenario::Deployment;
@@ -118,7 +120,7 @@ pub struct CommitCost {
 
 impl CommitCost {
     /// Returns an unknown cost with the given reason.
-    pub fn unknown(reason: impl Into<String>) -> CommitCost {
+    pub(crate) fn unknown(reason: impl Into<String>) -> CommitCost {
         CommitCost { cpu_ns: None, note: Some(reason.into()) }
     }
 }
@@ -126,7 +128,7 @@ impl CommitCost {
 /// An error that prevents runs from being fitted together. Its message is one line and gives the remedy.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[allow(missing_docs)]
-pub enum FitError {
+pub(crate) enum FitError {
     /// The runs have times from different machines, which cannot be averaged.
     #[error("times of {protocol} from several machines ({}): give runs from a single machine", machines.join(", "))]
     SeveralMachines { protocol: String, machines: Vec<String> },
@@ -135,7 +137,7 @@ pub enum FitError {
 /// An error that prevents a prediction. Its message is one line and gives the remedy.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[allow(missing_docs)]
-pub enum PredictError {
+pub(crate) enum PredictError {
     /// No law was fitted for this kind of load.
     #[error("{place}: no model was fitted for {loads}: {missing}")]
     NoLaw {
@@ -159,7 +161,7 @@ impl Model {
     /// Fits a model to all results of a protocol. An environment with too few cells gets no law, but a note on what to
     /// run. Machine-dependent times must all come from one machine. Results of different commits are fitted together,
     /// with a note.
-    pub fn fit(protocol: &str, runs: &[RunResults]) -> Result<Model, FitError> {
+    pub(crate) fn fit(protocol: &str, runs: &[RunResults]) -> Result<Model, FitError> {
         let mut timed_machines = BTreeSet::new();
         let mut commits = BTreeSet::new();
         for run in runs {
@@ -255,7 +257,7 @@ impl PlaceModel {
     }
 
     /// Predicts a setting in this environment, or in one where commands take longer by `by`.
-    pub fn predict(&self, setting: Setting, by: Option<Move>) -> Result<Prediction, PredictError> {
+    pub(crate) fn predict(&self, setting: Setting, by: Option<Move>) -> Result<Prediction, PredictError> {
         match setting.load {
             ModelledLoad::Clients(_) => self.predict_closed(setting, by),
             ModelledLoad::Rate(rate) => self.predict_open(setting, rate, by),

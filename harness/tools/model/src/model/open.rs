@@ -78,7 +78,7 @@ impl Capacity {
 
 impl Capacity {
     /// Returns whether the parameters are valid. This is checked for capacities read from a file.
-    pub fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         match self {
             Capacity::ClosedLoops { law, most_clients } => law.is_valid() && *most_clients >= 1.0,
             Capacity::OpenLoops { ns } => ns.is_valid() && !ns.weights.is_empty() && ns.weights.len() <= 2,
@@ -162,12 +162,12 @@ impl QueueLaw {
     }
 
     /// Returns the capacity of a cluster size in commits per second, or `None` if the size is unknown.
-    pub fn capacity(&self, replicas: usize) -> Option<f64> {
+    pub(crate) fn capacity(&self, replicas: usize) -> Option<f64> {
         self.capacity_per_s.iter().find(|known| known.0 == replicas).map(|known| known.1)
     }
 
     /// Returns a copy that also covers this cluster size, given its uncorrected capacity.
-    pub fn with_size(&self, replicas: usize, per_s: f64) -> QueueLaw {
+    pub(crate) fn with_size(&self, replicas: usize, per_s: f64) -> QueueLaw {
         let mut law = self.clone();
         if law.capacity(replicas).is_none() {
             law.capacity_per_s.push((replicas, per_s * law.correction));
@@ -176,7 +176,7 @@ impl QueueLaw {
     }
 
     /// Returns whether the weights and capacities are valid. This is checked for laws read from a file.
-    pub fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let terms = self.shape.term_count();
         let cycles = self.cycle.iter().all(CycleLaw::is_valid);
         let sums = [&self.p50, &self.p99];

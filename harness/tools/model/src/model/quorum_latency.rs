@@ -176,7 +176,7 @@ impl Pattern {
     }
 
     /// Returns the change in a command's latency between two networks, each with its usual leader.
-    pub fn moved(&self, from: &Sites, to: &Sites, seed: u64) -> Move {
+    pub(crate) fn moved(&self, from: &Sites, to: &Sites, seed: u64) -> Move {
         let before = self.write_latency(from, seed);
         let after = self.write_latency(to, seed);
         Move { p50_ns: after.p50_ns - before.p50_ns, p99_ns: after.p99_ns - before.p99_ns }
@@ -222,7 +222,7 @@ fn kth_smallest(k: usize, mut values: Vec<f64>) -> f64 {
 }
 
 /// Returns the nearest-rank quantile, or 0 if there are no values.
-pub fn quantile_of(values: &[f64], quantile: f64) -> f64 {
+pub(crate) fn quantile_of(values: &[f64], quantile: f64) -> f64 {
     let rank = (quantile * values.len() as f64).ceil() as usize;
     kth_smallest(rank, values.to_vec())
 }

@@ -94,7 +94,7 @@ fn error_row(loops: &str, summary: &ErrorSummary) -> Vec<String> {
 }
 
 /// Formats predictions and their environments as a table with notes.
-pub fn predictions(found: &[(String, Prediction)]) -> String {
+pub(crate) fn predictions(found: &[(String, Prediction)]) -> String {
     let mut table = Table::new(&PREDICTION_HEADS);
     table.add_rows(found.iter().map(|(place, prediction)| prediction_row(place, prediction)));
     let mut lines = vec![table.terminal()];

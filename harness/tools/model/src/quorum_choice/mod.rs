@@ -255,7 +255,7 @@ fn writes_need_read_quorum(pattern: Pattern) -> bool {
 }
 
 /// Returns the latencies of a choice at each replica, for a client next to that replica.
-pub fn at_replicas(
+pub(crate) fn at_replicas(
     protocol: &Descriptor,
     base: &Settings,
     choice: &Choice,

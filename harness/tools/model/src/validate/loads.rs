@@ -60,7 +60,7 @@ impl ValidationLoad {
 
     /// Returns the largest acceptable error of a quantity under this load, or `None` if there is no limit. The
     /// throughput of an open loop is not compared, because below saturation it equals the offered rate.
-    pub fn aim(&self, quantity: ComparedQuantity) -> Option<f64> {
+    pub(crate) fn aim(&self, quantity: ComparedQuantity) -> Option<f64> {
         match (quantity, self.loop_kind()) {
             (ComparedQuantity::Throughput | ComparedQuantity::PerCpuSecond, LoopKind::Closed { .. }) => {
                 Some(MAX_THROUGHPUT_ERROR)
@@ -76,7 +76,7 @@ impl ValidationLoad {
 
     /// Returns whether the load is light enough for servers, whose commits take a thousand times as long as those of
     /// libraries.
-    pub fn is_for_servers(&self) -> bool {
+    pub(crate) fn is_for_servers(&self) -> bool {
         match self.loop_kind() {
             LoopKind::Open { rate_per_s } => rate_per_s <= 1_000.0,
             LoopKind::Closed { clients } => clients <= 64,
@@ -84,7 +84,7 @@ impl ValidationLoad {
     }
 
     /// Returns the median idle time between requests.
-    pub fn pause(&self) -> Duration {
+    pub(crate) fn pause(&self) -> Duration {
         match self.loop_kind() {
             LoopKind::Open { rate_per_s } => Duration::from_secs_f64(LN_2 / rate_per_s),
             LoopKind::Closed { .. } => Duration::ZERO,
@@ -108,7 +108,7 @@ impl ValidationLoad {
 }
 
 /// Returns all loads.
-pub fn loads() -> Vec<ValidationLoad> {
+pub(crate) fn loads() -> Vec<ValidationLoad> {
     use ValidationLoadKind::{Closed, LeaderCrash, Open};
     let load = |name, about, kind, delay_ms| ValidationLoad {
         name,

@@ -10,8 +10,10 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-pub use loads::{ValidationLoad, ValidationLoadKind, loads};
-pub use text::{markdown, text};
+pub(crate) use loads::loads;
+pub use loads::{ValidationLoad, ValidationLoadKind};
+pub(crate) use text::markdown;
+pub use text::text;
 
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
@@ -95,17 +97,17 @@ pub struct ValidatedQuantity {
 
 impl ValidatedQuantity {
     /// Returns whether the error is within the aim, or `None` if there is no aim.
-    pub fn is_met(&self) -> Option<bool> {
+    pub(crate) fn is_met(&self) -> Option<bool> {
         self.aim.map(|aim| self.error.abs() <= aim)
     }
 
     /// Returns the largest relative distance of a real block from the median.
-    pub fn real_spread(&self) -> f64 {
+    pub(crate) fn real_spread(&self) -> f64 {
         (self.real - self.real_range.0).max(self.real_range.1 - self.real) / self.real
     }
 
     /// Returns whether the real blocks vary by more than the aim, and so cannot show whether it is met.
-    pub fn is_blurred(&self) -> bool {
+    pub(crate) fn is_blurred(&self) -> bool {
         self.aim.is_some_and(|aim| self.real_spread() > aim)
     }
 }
@@ -130,7 +132,7 @@ pub struct Validation {
 impl Validation {
     /// Returns the number of aims that are met and the total number of aims, first for all comparisons and then only
     /// for those whose real blocks vary by less than the aim.
-    pub fn met(&self) -> ((usize, usize), (usize, usize)) {
+    pub(crate) fn met(&self) -> ((usize, usize), (usize, usize)) {
         let count = |rows: &[&ValidatedQuantity]| {
             (rows.iter().filter(|row| row.is_met() == Some(true)).count(), rows.len())
         };

@@ -13,7 +13,7 @@ pub fn text(validation: &Validation) -> String {
 }
 
 /// Formats the table and its summary as Markdown.
-pub fn markdown(validation: &Validation) -> String {
+pub(crate) fn markdown(validation: &Validation) -> String {
     let summary: Vec<_> = summary(validation).iter().map(|line| markdown_text(line)).collect();
     format!("{}\n\n{}", table(validation).right_aligned(&[]).markdown(), summary.join("\n"))
 }

@@ -130,11 +130,11 @@ pub(crate) struct ShortLived {
 }
 
 /// Event sampling that runs until it is stopped or dropped. A process can have only one at a time.
-pub struct Causes(());
+pub(crate) struct Causes(());
 
 /// The sampled stacks of one kind of event.
 #[derive(Clone, Debug)]
-pub struct SeenCauses {
+pub(crate) struct SeenCauses {
     /// The kind of event.
     pub of: CountedEvent,
     /// The total count, including the events that were not sampled.

@@ -7,15 +7,15 @@ use consensus_bench_table::Cell;
 use maud::{Markup, html};
 
 /// The number of colours in the style sheet: `--c0` to `--c7`.
-pub const COLOURS: usize = 8;
+pub(crate) const COLOURS: usize = 8;
 /// The number of mark shapes: `#m0` to `#m7`.
-pub const SHAPES: usize = 8;
+pub(crate) const SHAPES: usize = 8;
 /// The number of dash patterns in the style sheet: `.d0` to `.d4`.
-pub const DASHES: usize = 5;
+pub(crate) const DASHES: usize = 5;
 
 /// The appearance of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Appearance {
+pub(crate) struct Appearance {
     /// The index of the colour.
     pub colour: usize,
     /// The index of the marks' shape.
@@ -26,12 +26,12 @@ pub struct Appearance {
 
 /// The looks of all protocols of a report, in the order in which they first appear.
 #[derive(Clone, Debug, Default)]
-pub struct Appearances(BTreeMap<String, usize>);
+pub(crate) struct Appearances(BTreeMap<String, usize>);
 
 impl Appearance {
     /// Returns the look with this index. When the colours repeat, they are combined with different shapes and dash
     /// patterns.
-    pub fn number(index: usize) -> Appearance {
+    pub(crate) fn number(index: usize) -> Appearance {
         let round = index / COLOURS;
         Appearance {
             colour: index % COLOURS,
@@ -41,12 +41,12 @@ impl Appearance {
     }
 
     /// Returns the CSS classes for a group of marks and lines.
-    pub fn classes(self) -> String {
+    pub(crate) fn classes(self) -> String {
         format!("s{} d{}", self.colour, self.dash)
     }
 
     /// Renders the symbol for a legend: a short line with a mark.
-    pub fn key(self) -> Markup {
+    pub(crate) fn key(self) -> Markup {
         html! {
             svg class={ "key " (self.classes()) } viewBox="0 0 28 12" width="28" height="12" aria-hidden="true" {
                 path class="ln" d="M1 6H27" {}
@@ -68,12 +68,12 @@ impl Appearances {
     }
 
     /// Returns the look of a protocol. An unknown protocol gets the first look.
-    pub fn get(&self, protocol: &str) -> Appearance {
+    pub(crate) fn get(&self, protocol: &str) -> Appearance {
         Appearance::number(self.0.get(protocol).copied().unwrap_or(0))
     }
 
     /// Returns all protocols, in the order in which they got their looks.
-    pub fn protocols(&self) -> Vec<&str> {
+    pub(crate) fn protocols(&self) -> Vec<&str> {
         let mut all: Vec<(&usize, &str)> =
             self.0.iter().map(|(name, index)| (index, name.as_str())).collect();
         all.sort();
@@ -87,7 +87,7 @@ impl Appearances {
 }
 
 /// Renders the definitions of the marks' shapes, which every chart on a page refers to.
-pub fn definitions() -> Markup {
+pub(crate) fn definitions() -> Markup {
     let shapes = [
         "M0-4.4A4.4 4.4 0 1 1 0 4.4A4.4 4.4 0 1 1 0-4.4Z",
         "M-3.9-3.9H3.9V3.9H-3.9Z",

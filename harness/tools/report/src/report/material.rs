@@ -24,7 +24,7 @@ use hdrhistogram::Histogram;
 /// The maximum number of history entries read for a row. The protocols of a scenario share it.
 const MAX_HISTORY_ENTRIES: u32 = 300;
 /// The metrics whose history is drawn.
-pub const TRENDS_OF: [&str; 3] =
+pub(crate) const TRENDS_OF: [&str; 3] =
     [metric::THROUGHPUT_PER_S.name(), metric::RESPONSE_NS_P99.name(), metric::CPU_NS_PER_COMMIT.name()];
 
 /// The name of the row that belongs to no protocol. It holds the wake-up delays of threads that only sleep.
@@ -96,7 +96,7 @@ pub struct Rows<'a> {
 
 impl Material {
     /// Creates material from results alone.
-    pub fn of_runs(name: &str, runs: Vec<RunResults>) -> Material {
+    pub(crate) fn of_runs(name: &str, runs: Vec<RunResults>) -> Material {
         Material {
             name: name.into(),
             folder: None,
@@ -195,7 +195,7 @@ impl Material {
     }
 
     /// Returns all protocols, in order of first appearance.
-    pub fn protocols(&self) -> Vec<&str> {
+    pub(crate) fn protocols(&self) -> Vec<&str> {
         distinct(self.results().map(|row| row.protocol.as_str()))
     }
 
@@ -299,17 +299,17 @@ fn add_machine_times(percentiles: &mut Vec<Percentiles>, scenario: &str, delays:
 
 impl<'a> Rows<'a> {
     /// Returns the rows whose numbers may be shown.
-    pub fn shown(&self) -> impl Iterator<Item = &'a ScenarioResult> {
+    pub(crate) fn shown(&self) -> impl Iterator<Item = &'a ScenarioResult> {
         self.all.iter().copied().filter(|result| shows_numbers(result))
     }
 
     /// Returns a row's name in this scenario: its protocol, and what tells it from that protocol's other rows.
-    pub fn name_of(&self, row: &ScenarioResult) -> String {
+    pub(crate) fn name_of(&self, row: &ScenarioResult) -> String {
         self.names.of(row)
     }
 
     /// Returns whether earlier rows did other work under the same name.
-    pub fn reuses_scenario_name(&self) -> bool {
+    pub(crate) fn reuses_scenario_name(&self) -> bool {
         self.title != self.scenario
     }
 }

@@ -30,7 +30,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'unsafe-inl
                       frame-src data:";
 
 /// The size above which a page is rendered again with less detail.
-pub const MOST_BYTES: usize = 2_000_000;
+pub(crate) const MOST_BYTES: usize = 2_000_000;
 
 /// Renders the page of a run, of several runs combined, or of a baseline. Its links work from the run's folder.
 pub fn page(material: &Material) -> String {

@@ -12,7 +12,7 @@ use consensus_bench_store::Store;
 use super::material::{Material, RunProfile};
 
 /// Returns the folder of the stored run.
-pub fn folder() -> PathBuf {
+pub(crate) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/it/report-run")
 }
 
@@ -28,17 +28,17 @@ pub fn material() -> Material {
 }
 
 /// Returns the stored run's rows.
-pub fn rows() -> Vec<ScenarioResult> {
+pub(crate) fn rows() -> Vec<ScenarioResult> {
     run().results
 }
 
 /// Returns material with only the run's results.
-pub fn material_from_results(name: &str, run: RunResults) -> Material {
+pub(crate) fn material_from_results(name: &str, run: RunResults) -> Material {
     Material::of_runs(name, vec![run])
 }
 
 /// Writes a profile of raft-rs under the scenario `stress`.
-pub fn profile(folder: &Path, hashing: u64) -> RunProfile {
+pub(crate) fn profile(folder: &Path, hashing: u64) -> RunProfile {
     let profiled = ProfiledWorkload {
         scenario: "stress".into(),
         protocol: "raft-rs".into(),
@@ -48,7 +48,7 @@ pub fn profile(folder: &Path, hashing: u64) -> RunProfile {
 }
 
 /// Writes a profile to `folder`, with 400 samples in the protocol and `hashing` samples in a hash function.
-pub fn profile_of(profiled: ProfiledWorkload, folder: &Path, hashing: u64) -> RunProfile {
+pub(crate) fn profile_of(profiled: ProfiledWorkload, folder: &Path, hashing: u64) -> RunProfile {
     let stack = |function: &str, samples| Stack {
         thread: "cluster".into(),
         frames: vec![Frame { function: function.into(), file: String::new() }],

@@ -21,15 +21,15 @@ mod steps;
 mod targets;
 
 use boards::BoardBuilder;
-pub use families::{Family, families, family_table};
-pub use matrix::{Matrix, MatrixCell, MatrixColumn};
-#[doc(hidden)]
-pub use steps::{next_steps, step_in_words};
-pub use targets::{CheckedTarget, Targets};
+pub(crate) use families::family_table;
+pub use families::{Family, families};
+pub(crate) use matrix::{Matrix, MatrixCell};
+pub(crate) use steps::step_in_words;
+pub(crate) use targets::{CheckedTarget, Targets};
 
 /// All findings of a run.
 #[derive(Clone, Debug)]
-pub struct RunSummary {
+pub(crate) struct RunSummary {
     /// The ranking by throughput, or else by sustained rate.
     pub capacity: Option<Board>,
     /// The rankings by cost per commit: the boards of one scenario, then those of further scenarios for protocols that
@@ -47,7 +47,7 @@ pub struct RunSummary {
 
 /// A ranking of protocols by one metric of one scenario.
 #[derive(Clone, Debug)]
-pub struct Board {
+pub(crate) struct Board {
     /// The scenario's name.
     pub scenario: String,
     /// The metric's key.
@@ -56,8 +56,6 @@ pub struct Board {
     pub label: String,
     /// The metric's unit.
     pub unit: String,
-    /// The direction in which values are better.
-    pub better: Better,
     /// The id of the card that shows the metric.
     pub card: &'static str,
     /// An additional note, or an empty string.
@@ -68,7 +66,7 @@ pub struct Board {
 
 /// Protocols with the same guarantee, from best to worst.
 #[derive(Clone, Debug)]
-pub struct BoardGroup {
+pub(crate) struct BoardGroup {
     /// The guarantee, with a remark if an earlier group has the same guarantee but did other work. It is empty in old
     /// results.
     pub title: String,
@@ -80,15 +78,13 @@ pub struct BoardGroup {
 
 /// One protocol on a board.
 #[derive(Clone, Debug)]
-pub struct BoardRow {
+pub(crate) struct BoardRow {
     /// The protocol's name.
     pub protocol: String,
     /// The row's name: its protocol, with more detail if another row has the same protocol.
     pub name: String,
     /// The rank, starting at 1, or `None` if the row is not ranked.
     pub place: Option<usize>,
-    /// Whether the row does not differ significantly from the previous row.
-    pub tied: bool,
     /// The value.
     pub metric: Metric,
     /// The kind of the value.
@@ -107,7 +103,7 @@ pub struct BoardRow {
 
 /// The summary of one protocol.
 #[derive(Clone, Debug)]
-pub struct ProtocolStory {
+pub(crate) struct ProtocolStory {
     /// The protocol's name.
     pub protocol: String,
     /// The library that implements it.
@@ -158,21 +154,9 @@ impl RunSummary {
     }
 }
 
-impl BoardRow {
-    /// Returns the marks that follow the value, as in the terminal: `*` for disturbed, `†` for interrupted.
-    pub fn marks(&self) -> &'static str {
-        match (self.disturbed, self.interrupted) {
-            (false, false) => "",
-            (true, false) => " *",
-            (false, true) => " †",
-            (true, true) => " * †",
-        }
-    }
-}
-
 impl Board {
     /// Returns the protocols on this board.
-    pub fn protocols(&self) -> BTreeSet<&str> {
+    pub(crate) fn protocols(&self) -> BTreeSet<&str> {
         self.groups.iter().flat_map(|group| &group.rows).map(|row| row.protocol.as_str()).collect()
     }
 
@@ -309,7 +293,6 @@ fn board_row(
         protocol: row.protocol.clone(),
         name,
         place: place.map(|place| place.place),
-        tied: place.is_some_and(|place| place.tied_with_previous),
         kind: number(&metric, row).kind,
         shown: matrix::with_cluster_size(shown(&metric, row), replicas),
         replicas,
@@ -321,7 +304,7 @@ fn board_row(
 }
 
 /// Formats a value with its confidence interval or range, or as a bound if it is one.
-pub fn shown(metric: &Metric, row: &ScenarioResult) -> String {
+pub(crate) fn shown(metric: &Metric, row: &ScenarioResult) -> String {
     number(metric, row).to_string()
 }
 
@@ -425,7 +408,7 @@ fn format_rank(group: &BoardGroup, row: &BoardRow) -> String {
 }
 
 /// Formats an ordinal number, such as `1st`, `2nd` or `11th`.
-pub fn ordinal(place: usize) -> String {
+pub(crate) fn ordinal(place: usize) -> String {
     let ending = match (place % 10, place % 100) {
         (1, tens) if tens != 11 => "st",
         (2, tens) if tens != 12 => "nd",

@@ -224,7 +224,7 @@ fn leader_crash_rates(row: &ScenarioResult) -> Option<CommitRates<'_>> {
 }
 
 /// Renders a series in at most `width` characters. Each character shows the mean of its values, and zero is a space.
-pub fn sparkline(values: &[u64], width: usize) -> String {
+pub(crate) fn sparkline(values: &[u64], width: usize) -> String {
     let width = width.min(values.len());
     let mean = |index: usize| {
         let stretch = &values[index * values.len() / width..(index + 1) * values.len() / width];

@@ -13,12 +13,12 @@ pub(super) enum Expected {
 use Expected::{Refused, Safe, Unchecked, Unsafe};
 
 pub(super) fn options() -> Options {
-    SuppliedDetails { name: None, ns_per_unit: 1.0, promise: IsolationLevel::StrictlySerializable }.into()
+    Options::default()
 }
 
 #[track_caller]
 pub(super) fn assert_verdict_with(options: &Options, text: &str, expected: Expected) {
-    let imported = parse_with(Path::new("history"), text, options);
+    let imported = parse(Path::new("history"), text, options);
     let shown = imported.as_ref().map(safety).unwrap_or_else(ToString::to_string);
     let (fits, words) = match (expected, &imported) {
         (Safe(words), Ok(one)) => (!one.is_unsafe() && !one.is_unchecked(), words),
@@ -317,7 +317,7 @@ fn times_are_dates_or_numbers_and_all_entries_have_one() {
         "1651553369400",
         "1651553369714",
     ];
-    let imported = parse_with(
+    let imported = parse(
         Path::new("history"),
         &history_with_times(epoch)
             .replace("\"value\":1,\"time\":1651553369714", "\"value\":2,\"time\":1651553369714"),
@@ -335,7 +335,7 @@ fn times_may_have_other_usual_names() {
     let read_ns = |name: &str| {
         let text = joined.replace("\"time\"", &format!("\"{name}\""));
         assert_verdict(&text, Safe("to 3 operations"));
-        parse_with(Path::new("history"), &text, &options()).unwrap().rows[0].ns[0].1
+        parse(Path::new("history"), &text, &options()).unwrap().rows[0].ns[0].1
     };
     for (name, ns) in [("timestamp", 50.0), ("@timestamp", 50.0), ("time_us", 50e3), ("TimestampMs", 50e6)] {
         assert!((read_ns(name) / ns - 1.0).abs() < 0.01, "{name}");
@@ -399,8 +399,7 @@ fn operations_with_equal_timestamps_overlap() {
                 (1, "info", read, asked, 6),
             ])
         };
-        let is_unsafe =
-            |time| parse_with(Path::new("history"), &missed_at(time), &options()).unwrap().is_unsafe();
+        let is_unsafe = |time| parse(Path::new("history"), &missed_at(time), &options()).unwrap().is_unsafe();
         assert_eq!((is_unsafe(2), is_unsafe(3)), (false, true), "{change}");
     }
     // Two processes each complete an operation and invoke the next within one tick. The history is valid only if the
@@ -502,10 +501,7 @@ fn logs_of_all_jepsen_versions_are_read() {
 
 #[test]
 fn transactions_show_lost_updates_and_reads_from_the_future() {
-    let snapshots = Options {
-        known: SuppliedDetails { promise: IsolationLevel::SnapshotIsolation, ..options().known },
-        ..options()
-    };
+    let snapshots = Options { promise: IsolationLevel::SnapshotIsolation, ..options() };
     let lost = "0 :invoke :txn [[:append b 100]]\n0 :ok :txn [[:append b 100]]\n\
                 1 :invoke :txn [[:r b nil] [:append b 101]]\n2 :invoke :txn [[:r b nil] [:append b 102]]\n\
                 1 :ok :txn [[:r b [100]] [:append b 101]]\n2 :ok :txn [[:r b [100]] [:append b 102]]";

@@ -10,7 +10,7 @@ use super::*;
 
 fn import_text(text: &str) -> Result<Imported, String> {
     let known =
-        SuppliedDetails { name: None, ns_per_unit: 1e3, promise: IsolationLevel::StrictlySerializable };
+        Options { ns_per_unit: 1e3, promise: IsolationLevel::StrictlySerializable, ..Options::default() };
     parse(Path::new("some/file.txt"), text, &known).map_err(|error| error.to_string())
 }
 
@@ -304,7 +304,7 @@ fn transactions_are_checked_against_the_given_isolation_level() {
     let skewed = "0 :invoke :txn [[:r x nil] [:append y 1]]\n1 :invoke :txn [[:r y nil] [:append x 1]]\n\
                   0 :ok :txn [[:r x []] [:append y 1]]\n1 :ok :txn [[:r y []] [:append x 1]]\n";
     let of = |promise| {
-        let known = SuppliedDetails { name: None, ns_per_unit: 1.0, promise };
+        let known = Options { promise, ..Options::default() };
         parse(Path::new("skewed.txt"), skewed, &known).unwrap()
     };
     let imported = of(IsolationLevel::StrictlySerializable);

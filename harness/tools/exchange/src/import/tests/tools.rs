@@ -119,13 +119,13 @@ fn histogram_logs_allow_trailing_whitespace_and_report_damaged_lines() {
 #[test]
 fn gzip_is_read_and_other_archives_are_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let known = SuppliedDetails { name: None, ns_per_unit: 1.0, promise: IsolationLevel::Serializable };
+    let known = Options { promise: IsolationLevel::Serializable, ..Options::default() };
     let path = folder.path().join("ycsb.gz");
     let mut packed = GzEncoder::new(Vec::new(), Compression::default());
     packed.write_all(YCSB.as_bytes()).unwrap();
     let packed = packed.finish().unwrap();
     std::fs::write(&path, &packed).unwrap();
-    assert_eq!(import(&path, &known).unwrap().rows, import_text(YCSB).unwrap().rows);
+    assert_eq!(import(&path, &known).unwrap().0.rows, import_text(YCSB).unwrap().rows);
     std::fs::write(&path, &packed[..packed.len() / 2]).unwrap();
     assert!(import(&path, &known).unwrap_err().to_string().contains("its gzip is damaged or truncated"));
     std::fs::write(&path, b"PK\x03\x04 and more").unwrap();

@@ -143,7 +143,7 @@ pub(super) fn check_history(
     if done == 0 {
         checker.mark_unchecked("the answers: no operation succeeded");
     } else if operations.iter().all(|operation| operation.action == OperationKind::Transact) {
-        transactions::check(&mut checker, &operations, options.known.promise);
+        transactions::check(&mut checker, &operations, options.promise);
     } else {
         checker.check_objects(operations);
     }

@@ -239,7 +239,7 @@ fn countable_protocols(suite: &Suite) -> Vec<String> {
 }
 
 /// Judges `new` against `old`. Returns the number of counts judged, and the findings.
-pub fn judge(
+pub(crate) fn judge(
     old: &ExactValues,
     new: &ExactValues,
     reference: ReferenceSource<'_>,
@@ -258,7 +258,7 @@ pub fn has_valgrind() -> bool {
 }
 
 /// Returns the tier's status on a machine without valgrind.
-pub fn not_run(policy: &Policy) -> TierStatus {
+pub(crate) fn not_run(policy: &Policy) -> TierStatus {
     TierStatus::NotRun { reason: note_without_valgrind(), forbidden: policy.instructions.required }
 }
 

@@ -12,10 +12,10 @@ use consensus_bench_table::{Cell, Table, markdown_text};
 use crate::report::{Objection, Report, Scope, Tier};
 
 /// The first line of every comment, which readers don't see.
-pub const MARKER: &str = "<!-- consensus-bench gate -->";
+pub(crate) const MARKER: &str = "<!-- consensus-bench gate -->";
 
 /// The longest comment that is written, in bytes. GitHub refuses those of more than 65,536 characters.
-pub const LONGEST_COMMENT: usize = 60_000;
+pub(crate) const LONGEST_COMMENT: usize = 60_000;
 
 /// The most rows in one table, so that a tier with thousands of findings leaves room for the others.
 const MAX_ROWS: usize = 100;

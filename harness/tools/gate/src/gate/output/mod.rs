@@ -21,8 +21,7 @@ use thiserror::Error;
 use crate::report::Report;
 
 pub use json::{ReportError, json};
-pub use markdown::{LONGEST_COMMENT, MARKER};
-pub use proof::{ProofFormat, render_proof, write_proof};
+pub(crate) use proof::{ProofFormat, render_proof, write_proof};
 
 /// The output format of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -52,7 +51,7 @@ pub enum OutputError {
 }
 
 /// Renders a report in the given format, with a trailing line break. The forms that are published have no private paths.
-pub fn render(report: &Report, format: OutputFormat) -> Result<String, OutputError> {
+pub(crate) fn render(report: &Report, format: OutputFormat) -> Result<String, OutputError> {
     let mut text = match format {
         OutputFormat::Text => view::screen(report),
         OutputFormat::Markdown => shared_text(&markdown::markdown(report)),

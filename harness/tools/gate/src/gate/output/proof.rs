@@ -18,7 +18,7 @@ use crate::report::{SideDescription, Tier};
 
 /// The output format of a proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ProofFormat {
+pub(crate) enum ProofFormat {
     /// A paragraph for a terminal
     Text,
     /// To attach to a pull request
@@ -28,7 +28,7 @@ pub enum ProofFormat {
 }
 
 /// Renders a proof in the given format, with a trailing line break.
-pub fn render_proof(proof: &Proof, format: ProofFormat) -> Result<String, serde_json::Error> {
+pub(crate) fn render_proof(proof: &Proof, format: ProofFormat) -> Result<String, serde_json::Error> {
     Ok(match format {
         ProofFormat::Text => paragraph(proof),
         ProofFormat::Markdown => shared_text(&markdown(proof)),
@@ -37,7 +37,7 @@ pub fn render_proof(proof: &Proof, format: ProofFormat) -> Result<String, serde_
 }
 
 /// Writes a proof to a file atomically.
-pub fn write_proof(proof: &Proof, format: ProofFormat, path: &Path) -> Result<(), FileError> {
+pub(crate) fn write_proof(proof: &Proof, format: ProofFormat, path: &Path) -> Result<(), FileError> {
     let text = render_proof(proof, format)
         .map_err(|error| FileError::NotJson { path: path.into(), reason: error.to_string() })?;
     write_atomically(path, text.as_bytes())

@@ -13,7 +13,7 @@ use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::noise::{RecordedSides, blocked_unmeasured};
+use crate::noise::RecordedSides;
 use crate::policy::{Policy, row, sampling_plan, with_tolerance_of_row};
 use crate::report::Finding;
 
@@ -92,8 +92,7 @@ fn all_callers_give_the_same_rounds_the_same_verdict() {
         let sides =
             RecordedSides { rounds: &rounds, unchanged: ["base", "copy"], quantities, plan, windows: 1 };
         let detected = sides.error_rates(&[("head".into(), 0.1)])[CPU.metric.name()].effects[0].detected;
-        let blocked = blocked_unmeasured("p", &rounds, ["base", "copy", "head"], policy, (1, seed)).unwrap();
-        assert_eq!([detected == 1.0, blocked == 1], [verdict == FindingVerdict::Regressed; 2], "seed {seed}");
+        assert_eq!(detected == 1.0, verdict == FindingVerdict::Regressed, "seed {seed}");
 
         // A trial has no screening, so it gets the fresh rounds that confirmed a change.
         if is_trial && expected != TrialVerdict::Undecided {

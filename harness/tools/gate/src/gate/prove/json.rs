@@ -11,7 +11,7 @@ use consensus_bench_judge::json::TierReport;
 
 /// The results for a change to one protocol. A missing result was not checked, because an earlier check had decided.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ProofJson {
+pub(crate) struct ProofJson {
     /// [`PROOF_SCHEMA_VERSION`] of the writer.
     pub schema_version: u32,
     /// The verdict.

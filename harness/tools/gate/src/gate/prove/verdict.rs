@@ -14,7 +14,7 @@ use crate::report::{
 };
 
 /// Version of the schema of a proof's JSON.
-pub const PROOF_SCHEMA_VERSION: u32 = 1;
+pub(crate) const PROOF_SCHEMA_VERSION: u32 = 1;
 /// The p-value from which an inconclusive count is a possible loss.
 const UNLIKELY_P: f64 = 0.001;
 
@@ -71,7 +71,7 @@ pub enum ProofVerdict {
 
 impl ProofVerdict {
     /// Returns the exit code.
-    pub fn exit_code(self) -> u8 {
+    pub(crate) fn exit_code(self) -> u8 {
         match self {
             ProofVerdict::Proven => EXIT_OK,
             ProofVerdict::Undecided => EXIT_INCONCLUSIVE,

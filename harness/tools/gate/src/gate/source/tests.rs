@@ -34,7 +34,7 @@ fn worktree_has_its_commit_and_is_removed_on_drop() {
     let elsewhere = tempfile::tempdir().unwrap();
     let path = elsewhere.path().join("base");
     for (commit, text) in [(&first, "1"), (&second, "2")] {
-        let _tree = repository.worktree(commit, &path).unwrap();
+        let _tree = repository.worktree("".as_ref(), commit, &path).unwrap();
         assert_eq!(std::fs::read_to_string(path.join("a")).unwrap(), text);
     }
     assert!(!path.exists());
@@ -56,7 +56,7 @@ fn a_checkout_that_was_killed_stops_no_later_one() {
             std::fs::remove_dir_all(&path).unwrap();
         }
         killed.abandon();
-        drop(repository.worktree(&first, &path).unwrap());
+        drop(repository.worktree("".as_ref(), &first, &path).unwrap());
         assert_eq!(stdout_text(&git(&repository.root, &["worktree", "list"]).unwrap()).lines().count(), 1);
     }
 }
@@ -69,7 +69,7 @@ fn a_worktree_of_the_user_in_our_place_is_left_alone() {
     let path = folder.path().join("base");
     git(&repository.root, &["worktree", "add", "--detach", "base"]).unwrap();
     std::fs::write(path.join("a"), "edited").unwrap();
-    let error = repository.worktree(&first, &path).unwrap_err().to_string();
+    let error = repository.worktree("".as_ref(), &first, &path).unwrap_err().to_string();
     assert!(error.contains("left alone"), "{error}");
     assert_eq!(std::fs::read_to_string(path.join("a")).unwrap(), "edited");
 }
@@ -121,7 +121,7 @@ fn only_changed_files_get_a_new_modification_time() {
     let elsewhere = tempfile::tempdir().unwrap();
     let path = elsewhere.path().join("base");
     let times = |commit: &str| {
-        let tree = repository.worktree(commit, &path).unwrap();
+        let tree = repository.worktree("".as_ref(), commit, &path).unwrap();
         ["same", "other"].map(|file| tree.folder.join(file).metadata().unwrap().modified().unwrap())
     };
     let begin = times(&first);
@@ -131,7 +131,7 @@ fn only_changed_files_get_a_new_modification_time() {
     // A reverted file must be newer than everything that was built in the meantime.
     assert!(times(&first)[1] > changed[1]);
     // After another side's artifacts were lent, no file may become older than those again.
-    let tree = repository.worktree(&first, &path).unwrap();
+    let tree = repository.worktree("".as_ref(), &first, &path).unwrap();
     times::renew(&tree.top).unwrap();
     drop(tree);
     assert!(times(&first)[0] > begin[0]);
@@ -197,7 +197,7 @@ fn settings_of_git_change_neither_a_checkout_nor_the_changed_files() {
         repository.rust_lines(&head, "path"),
         [(files[0].clone(), "#[path = \"../a.rs\"]".to_string())]
     );
-    let tree = repository.worktree(&head, &folder.path().join("target/head")).unwrap();
+    let tree = repository.worktree("".as_ref(), &head, &folder.path().join("target/head")).unwrap();
     assert_eq!(std::fs::read_to_string(tree.folder.join("kept/a")).unwrap(), "1\n");
     assert!(tree.folder.join(&files[0]).is_file());
 }
@@ -208,8 +208,9 @@ fn build_failure_names_the_side_and_the_cause() {
     let repository = repository(folder.path());
     let only = commit(&repository, "a", "1");
     let elsewhere = tempfile::tempdir().unwrap();
-    let tree = repository.worktree(&only, &elsewhere.path().join("base")).unwrap();
-    let error = tree.build("base", &[], "x", &elsewhere.path().join("target")).unwrap_err().to_string();
+    let tree = repository.worktree("".as_ref(), &only, &elsewhere.path().join("base")).unwrap();
+    let error =
+        tree.build("base", &[], "x", &elsewhere.path().join("target"), &|_| {}).unwrap_err().to_string();
     assert!(error.starts_with("base does not build:\n") && error.contains("Cargo.toml"), "{error}");
 }
 
@@ -244,13 +245,13 @@ fn a_workspace_keeps_its_place_within_the_repository() {
     // manifest.
     let top = workspace.join("target/base");
     let target = workspace.join("target/base-target");
-    let tree = repository.worktree_of(place, &base, &top).unwrap();
+    let tree = repository.worktree(place, &base, &top).unwrap();
     assert_eq!(tree.folder, top.join(place));
-    assert_eq!(printed(&tree.build("base", &[], "own", &target).unwrap()), "base");
+    assert_eq!(printed(&tree.build("base", &[], "own", &target, &|_| {}).unwrap()), "base");
     drop(tree);
     assert!(!top.exists());
-    let tree = repository.worktree_of(place, &before, &top).unwrap();
-    let error = tree.build("base", &[], "own", &target).unwrap_err().to_string();
+    let tree = repository.worktree(place, &before, &top).unwrap();
+    let error = tree.build("base", &[], "own", &target, &|_| {}).unwrap_err().to_string();
     assert_eq!(error, "base does not build:\nthis commit has no with space/rust/Cargo.toml");
 }
 
@@ -276,12 +277,14 @@ fn a_build_has_the_flags_and_the_target_that_the_project_configures() {
             _ => config,
         };
         let only = commit(&repository, ".cargo/config.toml", &config);
-        let tree = repository.worktree(&only, &folder.path().join("target/base")).unwrap();
+        let tree = repository.worktree("".as_ref(), &only, &folder.path().join("target/base")).unwrap();
         let flags = cargo::gate_flags(&tree.folder).unwrap();
         assert_eq!(flags, "--cfg\u{1f}needed\u{1f}-C\u{1f}llvm-args=-align-all-functions=6");
-        let built = tree.build("base", &[], "own", &folder.path().join("target/base-target")).unwrap();
+        let built =
+            tree.build("base", &[], "own", &folder.path().join("target/base-target"), &|_| {}).unwrap();
         assert_eq!(printed(&built), "built");
-        let error = tree.build("base", &[], "other", &folder.path().join("target/base-target")).unwrap_err();
+        let error =
+            tree.build("base", &[], "other", &folder.path().join("target/base-target"), &|_| {}).unwrap_err();
         assert_eq!(error.to_string(), "base built no other");
     }
 }
@@ -299,9 +302,10 @@ fn the_base_is_not_built_with_the_configuration_of_the_working_tree() {
     let head =
         commit(&repository, ".cargo/config.toml", "build.rustflags = ['--cfg', 'new']\nenv.NEW = '1'\n");
     for (side, commit, expected) in [("base", base, "(false, None)"), ("head", head, "(true, Some(\"1\"))")] {
-        let tree = repository.worktree(&commit, &folder.path().join("target").join(side)).unwrap();
+        let tree =
+            repository.worktree("".as_ref(), &commit, &folder.path().join("target").join(side)).unwrap();
         let target = folder.path().join(format!("target/{side}-target"));
-        assert_eq!(printed(&tree.build(side, &[], "own", &target).unwrap()), expected);
+        assert_eq!(printed(&tree.build(side, &[], "own", &target, &|_| {}).unwrap()), expected);
     }
 }
 
@@ -324,13 +328,13 @@ fn submodules_are_those_of_the_commit_and_come_from_the_working_tree() {
     std::fs::remove_dir_all(&library.root).unwrap();
     let path = folder.path().join("target/base");
     for (commit, text) in [(&base, "1"), (&head, "2")] {
-        let tree = repository.worktree(commit, &path).unwrap();
+        let tree = repository.worktree("".as_ref(), commit, &path).unwrap();
         assert_eq!(std::fs::read_to_string(tree.folder.join("lib/a")).unwrap(), text, "{first}");
     }
     assert!(!path.exists());
     // A submodule that is not checked out in the working tree is skipped.
     git(&repository.root, &["submodule", "--quiet", "deinit", "--force", "lib"]).unwrap();
-    let tree = repository.worktree(&head, &path).unwrap();
+    let tree = repository.worktree("".as_ref(), &head, &path).unwrap();
     assert_eq!(tree.folder.join("lib").read_dir().unwrap().count(), 0);
 }
 

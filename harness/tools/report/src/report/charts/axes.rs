@@ -9,7 +9,7 @@ const TARGET_TICK_COUNT: f64 = 5.0;
 
 /// An axis with its range of values, mapped to a range of the picture's coordinates.
 #[derive(Clone, Debug)]
-pub struct Ruler {
+pub(crate) struct Ruler {
     scale: Scale,
     unit: String,
     categories: Vec<String>,
@@ -23,7 +23,7 @@ pub struct Ruler {
 
 /// A labelled position on an axis.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Tick {
+pub(crate) struct Tick {
     /// The position in the picture.
     pub at: f64,
     /// The label.
@@ -33,7 +33,7 @@ pub struct Tick {
 impl Ruler {
     /// Lays out an axis that covers all `values` between the coordinates `from` and `to`. Without values, its range is
     /// 0 to 1.
-    pub fn lay(axis: &Axis, values: impl IntoIterator<Item = f64>, from: f64, to: f64) -> Ruler {
+    pub(crate) fn lay(axis: &Axis, values: impl IntoIterator<Item = f64>, from: f64, to: f64) -> Ruler {
         let of = |value: f64| apply_scale(axis.scale, value);
         let finite = values.into_iter().map(of).filter(|value| value.is_finite());
         let (mut low, mut high) = finite
@@ -70,7 +70,7 @@ impl Ruler {
     }
 
     /// Returns the position of a value in the picture, clamped to the ends of the axis.
-    pub fn at(&self, value: f64) -> f64 {
+    pub(crate) fn at(&self, value: f64) -> f64 {
         let share = (apply_scale(self.scale, value) - self.low) / (self.high - self.low);
         // The logarithm of 0 is below the lower end.
         let share = if share.is_nan() { 0.0 } else { share.clamp(0.0, 1.0) };
@@ -78,7 +78,7 @@ impl Ruler {
     }
 
     /// Returns the ticks of the axis.
-    pub fn ticks(&self) -> Vec<Tick> {
+    pub(crate) fn ticks(&self) -> Vec<Tick> {
         let values = match self.scale {
             Scale::Linear => linear_ticks(self.low, self.high),
             Scale::Log => log_ticks(self.low, self.high),
@@ -141,7 +141,7 @@ fn tail_ticks(high: f64) -> Vec<f64> {
 }
 
 /// Formats a position on the tail axis as a percentile, such as `99.9 %`.
-pub fn percentile(tail: f64) -> String {
+pub(crate) fn percentile(tail: f64) -> String {
     let below = 100.0 - 100.0 / tail;
     let nines = tail.log10().round() as usize;
     let decimals = nines.saturating_sub(2);
@@ -149,7 +149,7 @@ pub fn percentile(tail: f64) -> String {
 }
 
 /// Formats a round value with its unit and without trailing zeros, such as `10 µs` or `2.5k/s`.
-pub fn tick_label(value: f64, unit: &str) -> String {
+pub(crate) fn tick_label(value: f64, unit: &str) -> String {
     let label = match unit {
         "s" => format!("{value:.3} s"),
         "share" => format!("{:.1} %", value * 100.0),

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 /// The charts that answer one question. The page shows one of them at a time.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Card {
+pub(crate) struct Card {
     /// The id used in links, such as `latency-throughput`.
     pub id: String,
     /// The question.
@@ -18,7 +18,7 @@ pub struct Card {
 
 /// One chart of a card. Views with the same subject, metric and scale are panels, which the page shows together.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct View {
+pub(crate) struct View {
     /// The subject, such as a scenario or a topology.
     pub subject: String,
     /// The quantity shown, such as a metric or a fault.
@@ -272,7 +272,7 @@ impl ChartData {
     }
 
     /// Returns the values that the axes must cover.
-    pub fn held(&self) -> AxisRanges {
+    pub(crate) fn held(&self) -> AxisRanges {
         let points = || self.series.iter().flat_map(|series| &series.points);
         let of = |of_x: bool| self.references.iter().filter(move |one| one.of_x == of_x).map(|one| one.at);
         let mut held = self.beside.clone();
@@ -303,7 +303,7 @@ impl ChartData {
     }
 
     /// Returns this chart with axes that also cover the values of `other`, so that the two can be compared visually.
-    pub fn beside(&self, other: &ChartData) -> ChartData {
+    pub(crate) fn beside(&self, other: &ChartData) -> ChartData {
         let y_at_most = self.y_at_most.zip(other.y_at_most).map(|(own, others)| own.max(others));
         ChartData { beside: other.held(), y_at_most: y_at_most.or(self.y_at_most), ..self.clone() }
     }
@@ -312,7 +312,7 @@ impl ChartData {
     ///
     /// The minimum and the maximum of each interval are kept, so that no gap or peak is lost. Hollow points are always
     /// kept, even beyond `most`.
-    pub fn thin(&mut self, most: usize) {
+    pub(crate) fn thin(&mut self, most: usize) {
         let mut longest = 0;
         for series in &mut self.series {
             if series.points.len() > most {
@@ -330,7 +330,7 @@ impl ChartData {
     }
 
     /// Returns this chart with another scale on the y axis.
-    pub fn on(&self, scale: Scale) -> ChartData {
+    pub(crate) fn on(&self, scale: Scale) -> ChartData {
         let y = Axis { scale, ..self.y.clone() };
         let again = ChartData::new(self.title.clone(), self.form, self.x.clone(), y, self.series.clone());
         ChartData {

@@ -23,12 +23,12 @@ pub(super) fn coord(value: f64) -> String {
 }
 
 /// Returns the look of a series' protocol, or a look chosen by `index` if it has no protocol.
-pub fn look_of(series: &ChartSeries, index: usize, looks: &Appearances) -> Appearance {
+pub(crate) fn look_of(series: &ChartSeries, index: usize, looks: &Appearances) -> Appearance {
     series.protocol.as_deref().map_or_else(|| Appearance::number(index), |protocol| looks.get(protocol))
 }
 
 /// Formats a value of an axis for people to read.
-pub fn shown(value: f64, axis: &Axis) -> String {
+pub(crate) fn shown(value: f64, axis: &Axis) -> String {
     match (axis.scale, axis.unit.as_str()) {
         (Scale::Tail, _) => percentile(value),
         (Scale::Categories, _) => axis.categories.get(value as usize).cloned().unwrap_or_default(),

@@ -25,38 +25,39 @@ mod trend;
 mod wide_area;
 
 pub(super) use arrangement::Arrangement;
-pub use chart::{Card, ChartData, View};
-pub use svg::draw;
+pub use chart::ChartData;
+pub(crate) use chart::{Card, View};
+pub(crate) use svg::draw;
 
 use super::material::Material;
 
 /// The maximum number of points drawn for a series.
-pub const MOST_POINTS: usize = 160;
+pub(crate) const MOST_POINTS: usize = 160;
 
 /// The ids of the cards, which advice and verdicts link to.
 pub mod ids {
     /// The throughput in fixed work.
-    pub const FIXED_WORK: &str = "fixed-work";
+    pub(crate) const FIXED_WORK: &str = "fixed-work";
     /// Latency against throughput.
-    pub const LOAD: &str = "latency-throughput";
+    pub(crate) const LOAD: &str = "latency-throughput";
     /// Percentile curves.
-    pub const PERCENTILES: &str = "percentiles";
+    pub(crate) const PERCENTILES: &str = "percentiles";
     /// Throughput and latency over time.
-    pub const OVER_TIME: &str = "over-time";
+    pub(crate) const OVER_TIME: &str = "over-time";
     /// The phases of a stress test, in a panel for each protocol.
     pub(crate) const PHASES: &str = "phases";
     /// Commits around a fault.
-    pub const OUTAGE: &str = "outage";
+    pub(crate) const OUTAGE: &str = "outage";
     /// The time to recover from each fault.
-    pub const RECOVERY: &str = "recovery";
+    pub(crate) const RECOVERY: &str = "recovery";
     /// The breakdown of a request's time.
-    pub const PARTS: &str = "latency-parts";
+    pub(crate) const PARTS: &str = "latency-parts";
     /// CPU, memory and network over time.
-    pub const RESOURCES: &str = "resources";
+    pub(crate) const RESOURCES: &str = "resources";
     /// Throughput by clients and replicas.
-    pub const SCALABILITY: &str = "scalability";
+    pub(crate) const SCALABILITY: &str = "scalability";
     /// Messages and bytes of a commit.
-    pub const COST: &str = "cost";
+    pub(crate) const COST: &str = "cost";
     /// Costs per unit of work at three sizes.
     pub(crate) const GROWTH: &str = "growth";
     /// The rate against a setting's value.
@@ -70,15 +71,15 @@ pub mod ids {
     /// Response times and costs by number of groups.
     pub(crate) const GROUPS: &str = "groups";
     /// Metrics over earlier runs.
-    pub const TREND: &str = "trend";
+    pub(crate) const TREND: &str = "trend";
     /// The locations of the replicas.
-    pub const TOPOLOGY: &str = "topology";
+    pub(crate) const TOPOLOGY: &str = "topology";
     /// Flame graphs.
-    pub const PROFILE: &str = "profile";
+    pub(crate) const PROFILE: &str = "profile";
 }
 
 /// Returns all charts that the material has data for, downsampled to at most `most_points` points per series.
-pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
+pub(crate) fn cards(material: &Material, most_points: usize) -> Vec<Card> {
     let all = [
         settings::rate_card(material),
         settings::response_card(material),

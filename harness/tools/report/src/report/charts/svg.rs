@@ -5,8 +5,9 @@ use maud::{Markup, PreEscaped, html};
 
 use super::axes::{Ruler, Tick};
 use super::chart::{Band, ChartData, ChartForm, ChartPoint, ChartSeries, ReferenceLine, Scale, Style};
+pub(crate) use super::marks::look_of;
+pub(crate) use super::marks::shown;
 use super::marks::{coord, mark, svg_element, tooltip, x_ticks};
-pub use super::marks::{look_of, shown};
 use super::{map, rows};
 use crate::report::identity::{Appearance, Appearances, definitions};
 
@@ -24,7 +25,7 @@ const TARGET_MARK_COUNT: usize = 240;
 const MAX_COUNT_TICKS: usize = 12;
 
 /// Draws a chart.
-pub fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
+pub(crate) fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
     match chart.form {
         ChartForm::Lines => draw_line_chart(chart, looks),
         ChartForm::Dots | ChartForm::Stacks => rows::draw(chart, looks),

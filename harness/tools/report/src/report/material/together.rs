@@ -11,7 +11,7 @@ use super::{Material, stored_or_computed_rankings};
 impl Material {
     /// Combines several materials. If a row occurs in more than one, the last occurrence is kept. Rows that differ in a
     /// setting or in their cargo features are different rows. The runs stay in their order, even without rows.
-    pub fn together(mut parts: Vec<Material>) -> Material {
+    pub(crate) fn together(mut parts: Vec<Material>) -> Material {
         let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
         let mut all = Material::of_runs(&names.join(" + "), Vec::new());
         let rows: Vec<&ScenarioResult> = parts.iter().flat_map(Material::results).collect();

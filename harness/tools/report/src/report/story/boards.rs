@@ -321,7 +321,7 @@ impl<'a> BoardBuilder<'a> {
         let scenario = rows.scenario.to_string();
         let metric = metric.clone();
         let note = String::new();
-        Some(Board { scenario, metric, label: label.into(), unit, better, card, note, groups })
+        Some(Board { scenario, metric, label: label.into(), unit, card, note, groups })
     }
 }
 

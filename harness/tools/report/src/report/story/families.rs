@@ -192,7 +192,7 @@ impl<'a> Family<'a> {
 
     /// Returns whether the protocol has numbers in enough columns to be more informative than the tables of single
     /// scenarios.
-    pub fn is_answered(&self) -> bool {
+    pub(crate) fn is_answered(&self) -> bool {
         self.entries.len() >= MIN_ANSWERED_COLUMNS
     }
 
@@ -203,7 +203,7 @@ impl<'a> Family<'a> {
 }
 
 /// Returns the table with the columns that were measured, and a legend of at most three lines.
-pub fn family_table(families: &[Family]) -> (Table, String) {
+pub(crate) fn family_table(families: &[Family]) -> (Table, String) {
     let is_measured = |measure: &Measure| families.iter().any(|family| family.entry(*measure).is_some());
     let measures: Vec<_> = Measure::ALL.into_iter().filter(is_measured).collect();
     let heads = ["protocol", "family"].into_iter().chain(measures.iter().map(|measure| measure.head()));

@@ -9,7 +9,7 @@ use crate::report::material::Material;
 
 /// A table of protocols and scenarios.
 #[derive(Clone, Debug)]
-pub struct Matrix {
+pub(crate) struct Matrix {
     /// The columns, one for each scenario.
     pub columns: Vec<MatrixColumn>,
     /// The protocols, or their variants, each with a cell for each column.
@@ -18,7 +18,7 @@ pub struct Matrix {
 
 /// The column of one scenario.
 #[derive(Clone, Debug, PartialEq)]
-pub struct MatrixColumn {
+pub(crate) struct MatrixColumn {
     /// The scenario's name.
     pub scenario: String,
     /// The heading of its metric, such as `p99`.
@@ -27,7 +27,7 @@ pub struct MatrixColumn {
 
 /// The result of one protocol in one scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct MatrixCell {
+pub(crate) struct MatrixCell {
     /// The number with its confidence interval, or the reason why there is none.
     pub text: String,
     /// The rank among protocols with the same guarantee.

@@ -20,7 +20,7 @@ const MIN_GAIN: f64 = 0.05;
 const MAX_STEP_CHARS: usize = 105;
 
 /// Returns the most promising step for a protocol, if there is one.
-pub fn next_steps<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
+pub(crate) fn next_steps<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
     let mut all = advice.into_iter().flat_map(|advice| &advice.recommendations);
     Vec::from_iter(all.find(|one| one.protocol == protocol && is_worth_recommending(one)))
 }
@@ -36,7 +36,7 @@ fn is_worth_recommending(one: &Recommendation) -> bool {
 
 /// Describes a step with its measured effect, in at most 105 characters. Also returns the command that verifies a code
 /// change, if there is one.
-pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
+pub(crate) fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
     let change = change_in_words(step);
     let reason = &step.reason;
     let Change::Code { place, .. } = &step.change else {

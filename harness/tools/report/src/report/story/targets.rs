@@ -14,7 +14,7 @@ const COMMANDS_UNTIL_COMPACTED: u64 = 300_000;
 
 /// One target with its verdict.
 #[derive(Clone, Debug, PartialEq)]
-pub struct CheckedTarget {
+pub(crate) struct CheckedTarget {
     /// The target's description, such as `p99 ≤ 100 ms`.
     pub target: String,
     /// Whether the target was met, or `None` if it was not measured.
@@ -25,7 +25,7 @@ pub struct CheckedTarget {
 
 /// The verdicts on latency, CPU and memory.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Targets(pub [CheckedTarget; 3]);
+pub(crate) struct Targets(pub [CheckedTarget; 3]);
 
 /// One result's verdict on a target.
 struct TargetVerdict<'a> {

@@ -17,7 +17,6 @@ fn row(protocol: &str, value: f64, place: Option<usize>, ratio: Option<(f64, f64
         protocol: protocol.into(),
         name: protocol.into(),
         place,
-        tied: false,
         metric: metric(value),
         kind: NumberKind::Measured,
         shown: quantity::count(value),

@@ -20,7 +20,7 @@ fn compare(kind: Kind) {
         let history = simulation::random_history(kind, seed);
         let text = history.text();
         let options = Options { initial: history.initial_text(), ..options() };
-        let imported = parse_with(Path::new("history"), &text, &options);
+        let imported = parse(Path::new("history"), &text, &options);
         let imported = imported.unwrap_or_else(|error| panic!("seed {seed}: {error}\n{text}"));
         let said = safety(&imported);
         let model = judge(&history);

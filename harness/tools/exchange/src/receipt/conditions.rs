@@ -1,98 +1,12 @@
-//! Checks a receipt, number by number, against the receipt of the same run on another machine.
+//! Names the conditions in which the run of a receipt differs from the same run on another machine.
 
 use std::collections::BTreeSet;
 
-use super::{Receipt, ReceiptRow, ValueWithInterval};
+use super::{Receipt, ReceiptRow};
 use consensus_bench_data::escape::quoted;
 use consensus_bench_load::quantity::in_unit;
 
-/// The expected behaviour of a number on another machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expectation {
-    /// A count, or the result of the safety check. It should be equal.
-    Equal,
-    /// A ratio of interleaved protocols. The intervals should overlap.
-    Ratio,
-    /// A time or a rate. It may differ.
-    Own,
-}
-
-/// The observed relation between a number in a receipt and in another run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Holds {
-    /// The values are equal.
-    Equal,
-    /// The intervals overlap.
-    Within,
-    /// The intervals do not overlap.
-    Differs,
-    /// The other run has no such number.
-    Missing,
-}
-
-/// A number from a receipt, with its counterpart from another run.
-#[derive(Clone, Debug, PartialEq)]
-pub struct CheckedNumber {
-    /// The row, as `scenario/protocol`.
-    pub row: String,
-    /// The metric's name. For a ratio, it also names the reference protocol.
-    pub name: String,
-    /// The expected relation between the two numbers.
-    pub expectation: Expectation,
-    /// The number in the receipt.
-    pub claimed: ValueWithInterval,
-    /// The number in the other run.
-    pub found: Option<ValueWithInterval>,
-}
-
-impl CheckedNumber {
-    /// Compares the claimed number with the one that was found.
-    pub fn holds(&self) -> Holds {
-        let ValueWithInterval(claimed, least, most) = self.claimed;
-        match self.found {
-            None => Holds::Missing,
-            Some(ValueWithInterval(value, ..)) if value == claimed => Holds::Equal,
-            Some(ValueWithInterval(_, lower, upper)) if lower <= most && least <= upper => Holds::Within,
-            Some(_) => Holds::Differs,
-        }
-    }
-}
-
 impl Receipt {
-    /// Pairs every number of this receipt with its counterpart in `other`. Overlapping intervals do not show that two
-    /// runs agree: [`compare`](Receipt::compare) tests that.
-    pub fn check(&self, other: &Receipt) -> Vec<CheckedNumber> {
-        let mut all = Vec::new();
-        for row in &self.rows {
-            let again = other.matching_row(row);
-            let mut note = |expectation, name: &str, claimed, found| {
-                all.push(CheckedNumber { row: row.id(), name: name.into(), expectation, claimed, found });
-            };
-            let point = |&value: &f64| ValueWithInterval(value, value, value);
-            let passed =
-                |row: &ReceiptRow| point(&f64::from(row.safety.checked && row.safety.violations.is_empty()));
-            note(Expectation::Equal, "safety_check_passed", passed(row), again.map(passed));
-            for (name, value) in &row.equal {
-                note(
-                    Expectation::Equal,
-                    name,
-                    point(value),
-                    again.and_then(|row| row.equal.get(name)).map(point),
-                );
-            }
-            for (base, ratios) in &row.ratios {
-                for (name, &ratio) in ratios {
-                    let found = again.and_then(|row| row.ratios.get(base)?.get(name));
-                    note(Expectation::Ratio, &format!("{name} ÷ {base}"), ratio, found.copied());
-                }
-            }
-            for (name, &value) in &row.own {
-                note(Expectation::Own, name, value, again.and_then(|row| row.own.get(name)).copied());
-            }
-        }
-        all
-    }
-
     /// Returns a line for each difference in the other run's conditions, with the numbers that it may change.
     pub fn differences(&self, other: &Receipt) -> Vec<String> {
         type Fact = fn(&Receipt) -> Option<String>;
