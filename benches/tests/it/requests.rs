@@ -125,7 +125,7 @@ fn every_workload_that_a_stored_program_asks_for_is_known() {
     }
 }
 
-/// Compares two programs on `scenarios`. The one that is named `refusing` refuses the requests that contain `word`.
+/// Compares two programs on `scenarios`, which flags may follow. The one that is named `refusing` refuses the requests that contain `word`.
 fn compared(refusing: &str, word: &str, scenarios: &str) -> (Option<i32>, Value) {
     let place = Place::with(
         "policy.toml",
@@ -145,7 +145,7 @@ fn compared(refusing: &str, word: &str, scenarios: &str) -> (Option<i32>, Value)
         assert!(Command::new("cp").args([&source, &copy]).status().unwrap().success());
         std::fs::set_permissions(&copy, PermissionsExt::from_mode(0o755)).unwrap();
     }
-    let flags = "--protocol raft-rs --policy policy.toml --strict --format json";
+    let flags = "--protocol raft-rs --policy policy.toml --format json";
     let output = place.run(&format!("compare ./base ./head --scenario {scenarios} {flags}"));
     let report =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
@@ -173,9 +173,9 @@ const REFUSED: [(&str, &str, &str); 3] = [
 #[test]
 fn what_the_base_refuses_is_not_judged() {
     for (word, scenarios, row) in REFUSED {
-        let (code, report) = compared("base", word, scenarios);
+        let (code, report) = compared("base", word, &format!("{scenarios} --fail-on-regression"));
         assert_eq!(refusals(&report, "base"), [format!("{row} inconclusive")], "{report}");
-        assert!(matches!(code, Some(4 | 5)), "{word}: {code:?}");
+        assert_eq!(code, Some(5), "{word}");
     }
 }
 
@@ -185,6 +185,6 @@ fn what_the_head_refuses_is_a_failure() {
         let (code, report) = compared("head", word, scenarios);
         let refusals = refusals(&report, "head");
         assert!(matches!(&refusals[..], [one] if one.ends_with("/raft-rs missing")), "{report}");
-        assert!(matches!(code, Some(1 | 3)), "{word}: {code:?}");
+        assert_eq!(code, Some(5), "{word}");
     }
 }
