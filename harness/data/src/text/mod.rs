@@ -41,6 +41,11 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
 /// Decodes UTF-8, or the encoding that a byte order mark names. No text contains a zero, but UTF-16 without a mark
 /// would otherwise pass for UTF-8.
 pub(crate) fn to_utf_8(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
+    // The file may be a whole program, so decoding ends at the first invalid byte.
+    let bytes = match std::str::from_utf8(bytes) {
+        Err(error) if encoding_rs::Encoding::for_bom(bytes).is_none() => &bytes[..=error.valid_up_to()],
+        _ => bytes,
+    };
     let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(bytes);
     if !is_malformed && !text.contains('\0') {
         return Ok(text);
