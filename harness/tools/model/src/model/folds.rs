@@ -158,7 +158,7 @@ pub trait Predicts {
 /// there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Move {
+pub struct Move {
     /// The change of the median.
     pub p50_ns: f64,
     /// The change of the 99th percentile.
