@@ -49,7 +49,7 @@ fn contract<P: Protocol + 'static, R: Replica, C: Cluster, S: protocol_core::Sto
     let _ = |change| {
         matches!(
             change,
-            Change::Members { .. } | Change::Leader { .. } | Change::Compact { .. } | Change::Leave { .. }
+            Change::Members { .. } | Change::Leader { .. } | Change::Compact { .. } | Change::Leave
         )
     };
     let _ = [Operation::READ_PERCENT_OF_LOG, Operation::LOG_READS, Operation::LEASE_READS];

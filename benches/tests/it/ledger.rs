@@ -69,10 +69,8 @@ pub fn check_laws(row: &ScenarioResult) {
             "{phase:?}"
         );
         let of_phase: u64 = phase.intervals.iter().map(|one| one.sent).sum();
-        let covering = phase
-            .metrics
-            .iter()
-            .filter(|one| ["response_ns_p50", "success_ratio"].contains(&&*one.key.name()));
+        let covering =
+            phase.metrics.iter().filter(|one| ["response_ns_p50", "success_ratio"].contains(&one.key.name()));
         assert!(covering.into_iter().all(|metric| metric.n == of_phase), "{phase:?}");
         due += of_phase;
         answered += phase.intervals.iter().filter_map(|one| one.answered).sum::<u64>();
@@ -128,7 +126,7 @@ fn a_shorter_time_out_improves_no_percentile_in_virtual_time() {
     let place = place();
     let late = "--scenario impatient --protocol reference --set tail_us=200000 --set tail_percent=40";
     let row = run(&place, late);
-    let number = |name: &str| row.number(&format!("lan_replicas_3_rate_500_{name}")).unwrap();
+    let number = |name: &str| row.number(format!("lan_replicas_3_rate_500_{name}")).unwrap();
     assert!((number("success_ratio").metric.value - 0.6).abs() < 0.01);
     for name in ["client_latency_ns_p99", "leader_latency_ns_p99"] {
         assert_eq!((number(name).kind, number(name).metric.value), (NumberKind::AtLeast, 60e6), "{name}");

@@ -74,7 +74,7 @@ fn checked(results: Vec<ScenarioResult>) -> Vec<ScenarioResult> {
 fn assert_a_target_may_name_all_of(result: &ScenarioResult) {
     let rule = |name: &str| format!("[[rule]]\ntier = \"targets\"\nmetric = \"{name}\"\nat_least = 0.0\n");
     // The points of a curve are named after rates that differ between runs, so they cannot have thresholds.
-    let rules: String = result.sound_metrics().map(|metric| rule(&metric.key.name())).collect();
+    let rules: String = result.sound_metrics().map(|metric| rule(metric.key.name())).collect();
     let path = Path::new("policy.toml");
     let suite = consensus_bench_suite::suite().select(std::slice::from_ref(&result.protocol)).unwrap();
     let jobs = jobs_of(&suite, std::slice::from_ref(&result.scenario), Limits::default()).unwrap();

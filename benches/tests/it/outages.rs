@@ -68,7 +68,7 @@ fn the_seeds_meet_all_parts_of_an_election_round() {
                    fault = [{ kind = 'crash', target = 'leader' }]";
     let result = run(&job("omnipaxos", measure));
     let [shortest, longest] = ["min", "max"]
-        .map(|end| result.metric(&format!("crash_leader_unavailability_ns_{end}")).unwrap().value);
+        .map(|end| result.metric(format!("crash_leader_unavailability_ns_{end}")).unwrap().value);
     assert!(longest - shortest > 100e6, "{shortest} to {longest}");
 }
 
@@ -77,7 +77,7 @@ fn late_answers_are_available_and_tell_one_outage_from_outages_that_recur() {
     // The share on time, and what it would be if the longest outage were the only one.
     let [once, recurring, never] = ["pbft", "tendermint-mac", "abd"].map(|protocol| {
         let result = after_a_crash_of_the_leader(protocol);
-        let value = |name: &str| result.metric(&format!("crash_leader_{name}")).unwrap().value;
+        let value = |name: &str| result.metric(format!("crash_leader_{name}")).unwrap().value;
         assert_eq!((value("failed_requests"), value("availability_ratio")), (0.0, 1.0), "{protocol}");
         (value("on_time_ratio"), 1.0 - (value("unavailability_ns") - 100e6) / 2e9)
     });
@@ -105,7 +105,7 @@ fn slow_disks_fail_no_request_and_make_none_late() {
     let measure = "kind = 'virtual_fault_tolerance', rate_per_s = 500, seeds = 1, \
                    event = [{ kind = 'disk_slow', target = 'majority', extra_delay_ms = 40, for_s = 2 }]";
     let result = run_from_file("raft-rs", measure);
-    let value = |name: &str| result.metric(&format!("timeline_{name}")).unwrap().value;
+    let value = |name: &str| result.metric(format!("timeline_{name}")).unwrap().value;
     assert!(value("unavailability_ns") >= 40e6);
     assert_eq!([value("availability_ratio"), value("on_time_ratio")], [1.0; 2]);
 }

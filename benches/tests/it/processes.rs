@@ -153,7 +153,7 @@ fn several_generators_send_one_load() {
     assert!(result.safety.acknowledged >= 300, "{:?}", result.safety);
     // The results also have each generator's own latencies.
     for generator in ["this-machine", "this-machine-2", "this-machine-3"] {
-        assert!(result.metric(&format!("response_ns_p99@{generator}")).is_some(), "{generator}");
+        assert!(result.metric(format!("response_ns_p99@{generator}")).is_some(), "{generator}");
         assert!(result.phases[1].histograms.contains_key(&format!("response@{generator}")), "{generator}");
     }
 }

@@ -53,8 +53,7 @@ pub fn cpu_of_rung(rate_per_s: f64, cpu_ns: f64, probes: usize) -> Metric {
 
 /// Returns the CPU time per commit at a point of a result's curve, in nanoseconds.
 pub fn cpu_at(row: &ScenarioResult, point: &CurvePoint) -> Option<f64> {
-    row.metric(&metric::CURVE_CPU_NS_PER_COMMIT.at(Part::Rung(point.offered_per_s)))
-        .map(|metric| metric.value)
+    row.metric(metric::CURVE_CPU_NS_PER_COMMIT.at(Part::Rung(point.offered_per_s))).map(|metric| metric.value)
 }
 
 /// Returns the resident memory of the replicas. For a library that is what they add to a fresh process, because the peak

@@ -27,7 +27,7 @@ const HARMS: [(Harm, &str); 2] = [(Harm::Crash, "health"), (Harm::Stall, "livene
 /// The gate's report on a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReport {
-    /// The [`GATE_SCHEMA_VERSION`] of the program that wrote the report.
+    /// The `GATE_SCHEMA_VERSION` of the program that wrote the report.
     pub schema_version: u32,
     /// The overall verdict.
     pub verdict: GateVerdict,

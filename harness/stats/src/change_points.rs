@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 pub const FEWEST_BETWEEN: usize = 5;
 
 /// The minimum length of a series in which a change can be found. With two fewer values, the clearest step has a p of 2
-/// in 252, which the sampling error of [`PERMUTATIONS`] can push above 0.01.
+/// in 252, which the sampling error of `PERMUTATIONS` can push above 0.01.
 pub const FEWEST_VALUES: usize = 2 * FEWEST_BETWEEN + 2;
 
 /// The maximum number of permutations for a p value.
@@ -24,7 +24,7 @@ const ROUNDING_TOLERANCE: f64 = 1e-9;
 pub struct ChangePoint {
     /// The index of the first value after the change.
     pub index: usize,
-    /// The share of permutations that show a change at least as large. It is at least 1 / ([`PERMUTATIONS`] + 1).
+    /// The share of permutations that show a change at least as large. It is at least 1 / (`PERMUTATIONS` + 1).
     pub p: f64,
 }
 

@@ -27,7 +27,7 @@ pub struct NonNegativeFit {
 /// Deviations are relative, so that small and large workloads have the same weight. If columns can't be distinguished,
 /// one of them may get the whole cost.
 ///
-/// Returns `None` if there are no rows, the rows differ in length, there are more than [`MOST_COLUMNS`] columns, a
+/// Returns `None` if there are no rows, the rows differ in length, there are more than `MOST_COLUMNS` columns, a
 /// total is not positive, or any number is not finite.
 pub fn fit_non_negative(rows: &[Vec<f64>], measured: &[f64]) -> Option<NonNegativeFit> {
     if rows.first()?.len() > MOST_COLUMNS {

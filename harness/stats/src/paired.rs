@@ -31,7 +31,7 @@ pub struct PairedRatio {
 /// pairs.
 ///
 /// Conditions that affect both blocks of a pair cancel out, which is why pairs are resampled rather than the two
-/// series. Pairs without two positive finite values are ignored. Returns `None` with fewer than [`FEWEST_PAIRS`] pairs.
+/// series. Pairs without two positive finite values are ignored. Returns `None` with fewer than `FEWEST_PAIRS` pairs.
 pub fn paired_ratio(pairs: &[(f64, f64)], resamples: usize, seed: u64) -> Option<PairedRatio> {
     let logs = log_ratios(pairs);
     if logs.len() < FEWEST_PAIRS {

@@ -61,7 +61,7 @@ pub struct UslFit {
     /// The parameters.
     pub law: Usl,
     /// The load at which throughput peaks, which is at least 1. It is `None` if throughput keeps rising up to the limit
-    /// of extrapolation (see [`BEYOND_DATA`]).
+    /// of extrapolation (see `BEYOND_DATA`).
     pub peak_clients: Option<f64>,
     /// The throughput at the peak, or its asymptote. It is `None` beyond the limit of extrapolation, as when throughput
     /// is proportional to the load.

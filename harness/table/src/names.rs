@@ -10,7 +10,7 @@ const MAX_NAME_CHARS: usize = 40;
 /// The number of words that remain of a shortened setting.
 const SHORT_WORDS: usize = 2;
 
-/// The [names](name_among) of a set of rows. They are found together, because each depends on all the others.
+/// The names of a set of rows. They are found together, because each depends on all the others.
 #[derive(Clone, Debug)]
 pub struct RowNames<'a> {
     rows: Vec<&'a ScenarioResult>,

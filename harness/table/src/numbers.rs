@@ -168,7 +168,7 @@ pub(super) fn format_value(number: Option<Number>) -> String {
 
 /// Returns a metric of one of a row's faults, or `None` if the fault was not measured.
 pub(super) fn fault_number(row: &ScenarioResult, fault: &FaultResult, key: &Key) -> Option<Number> {
-    let in_row = row.number(&key.at(Part::Episode(fault.fault.clone())));
+    let in_row = row.number(key.at(Part::Episode(fault.fault.clone())));
     in_row.or_else(|| fault.number(key)).filter(|_| fault.not_measured.is_none())
 }
 

@@ -138,7 +138,7 @@ fn membership_cells(row: &ScenarioResult, fault: &FaultResult) -> Vec<Option<Str
 
 fn group_lines(row: &ScenarioResult) -> Vec<Line> {
     let line = |count: u64| {
-        let metric = |key: &Key| row.metric(&key.at(Part::Groups(count)));
+        let metric = |key: &Key| row.metric(key.at(Part::Groups(count)));
         let cells: Vec<_> = metric::GROUPS
             .iter()
             .map(|key| Some(row.number_of(metric(key)?).to_string()))
@@ -151,7 +151,7 @@ fn group_lines(row: &ScenarioResult) -> Vec<Line> {
 
 /// Returns what this number of groups would need, if it was too large to run.
 pub(crate) fn too_many_groups(row: &ScenarioResult, count: u64) -> Option<String> {
-    let metric = |key: &Key| row.metric(&key.at(Part::Groups(count)));
+    let metric = |key: &Key| row.metric(key.at(Part::Groups(count)));
     let of_all = |key: &Key| metric(key).map(|each| each.value * count as f64);
     let cores = of_all(metric::IDLE_CPU_NS_PER_GROUP_AND_S).map(|ns| format!("needs {:.1} cores", ns / 1e9));
     let memory = |verb: &str, key: &Key| Some(format!("{verb} {}", in_unit(of_all(key)?, "bytes")));

@@ -199,7 +199,7 @@ mod tests {
             ["tokyo_replicas_3_clients_1", "osaka_replicas_3_clients_1", "lan_replicas_3_clients_16"]
         );
         for cell in &cells {
-            assert!(result.metric(&metrics[0].key.at(part_of(&result, cell))).is_some());
+            assert!(result.metric(metrics[0].key.at(part_of(&result, cell))).is_some());
         }
         // Earlier versions stored metrics under the names of the topology files.
         result.metrics = cells

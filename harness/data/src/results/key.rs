@@ -177,7 +177,7 @@ impl Key {
         self.variant() == Variant::Plain && self.doubled().is_none()
     }
 
-    /// Returns whether the key is [plain](Key::is_plain) and has the quantity of `other`, in any part.
+    /// Returns whether the key is plain and has the quantity of `other`, in any part.
     pub fn is(&self, other: &Key) -> bool {
         self.has_quantity_of(other) && self.is_plain()
     }

@@ -325,7 +325,7 @@ impl ScenarioResult {
             Part::Episode(name) => self.faults.iter().find(|fault| fault.fault == *name),
             _ => None,
         };
-        let of_fault = of_fault.and_then(|fault| fault.number(&key.at(Part::Whole)));
+        let of_fault = of_fault.and_then(|fault| fault.number(key.at(Part::Whole)));
         let mut number = of_fault.unwrap_or_else(|| self.classify_by_load(metric));
         number.metric.key.clone_from(key);
         number.recurs = number.kind.is_value() && self.outage_recurs(key);

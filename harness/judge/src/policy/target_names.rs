@@ -21,7 +21,7 @@ impl Policy {
             let row = job.id();
             possible_metrics(job).into_iter().map(move |name| (row.clone(), name))
         };
-        let known: Vec<(String, String)> = jobs.iter().flat_map(|job| of_job(job)).collect();
+        let known: Vec<(String, String)> = jobs.iter().flat_map(of_job).collect();
         self.check_names(path, Tier::Targets, known.iter().map(|(row, name)| (row.as_str(), name.as_str())))
     }
 }

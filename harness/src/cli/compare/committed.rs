@@ -3,7 +3,6 @@
 use consensus_bench_compare::view::screen;
 use consensus_bench_compare::{ExactChange, ExactComparison, compare_rows_exact, other_settings, row_of};
 use consensus_bench_data::exact_values::ExactValues;
-use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Better, RowOfRun, ScenarioResult};
 use consensus_bench_data::scenario::{Scenarios, Work};
 use consensus_bench_gate::gate::count_named;
@@ -70,7 +69,7 @@ fn report_of(comparison: &ExactComparison, recorded: &NamedRuns, policy: &Policy
     };
     let known = |row: &str, metric: &str| {
         let mut of_row = recorded.rows().filter(|one| row_of(one.row) == row);
-        let found = of_row.find_map(|one| one.row.metric(&Key::parse(metric)))?;
+        let found = of_row.find_map(|one| one.row.metric(metric))?;
         Some(UnitAndDirection { unit: found.unit.clone(), better: found.better })
     };
     let source = ReferenceSource::Committed("cargo consensus-bench baseline exact");

@@ -56,7 +56,7 @@ fn caption(named: &NamedRows) -> String {
 /// out of order, so their line covers all requests.
 fn statistic_column(key: &'static Key) -> Column {
     Column::number(key.quantity().head, move |row| {
-        if row.metric(&metric::RESPONSE_NS_MEAN.with(Variant::OutsideStalls)).is_some() {
+        if row.metric(metric::RESPONSE_NS_MEAN.with(Variant::OutsideStalls)).is_some() {
             row.number(key)
         } else {
             row.metric(key).map(|metric| row.number_of(metric))

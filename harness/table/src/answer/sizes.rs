@@ -72,7 +72,7 @@ fn size_case<'a>(
 
 fn rate(row: &ScenarioResult, cell: &ScalabilityCell) -> Option<Shown> {
     let part = Part::Loop { replicas: cell.replicas, clients: cell.clients };
-    row.number(&metric::THROUGHPUT_PER_S.at(part)).map(Shown::from)
+    row.number(metric::THROUGHPUT_PER_S.at(part)).map(Shown::from)
 }
 
 fn mean_response(cell: &ScalabilityCell) -> Option<Shown> {
@@ -94,7 +94,7 @@ pub(super) fn groups(first: &ScenarioResult, named: &NamedRows) -> Answer {
         )
     };
     let number =
-        |row: &ScenarioResult, count, key: &Key| row.number(&key.at(Part::Groups(count))).map(Shown::from);
+        |row: &ScenarioResult, count, key: &Key| row.number(key.at(Part::Groups(count))).map(Shown::from);
     let costs = grid(
         "What each idle group costs",
         &["heap", "resident\nmemory", "CPU time\nper second"],

@@ -160,7 +160,7 @@ pub fn offered_rates<'a>(intervals: impl IntoIterator<Item = &'a Interval>) -> O
 fn messages_column() -> Column {
     Column::new(format!("{} (÷ floor)", metric::MESSAGES_PER_COMMIT.quantity().head), |row| {
         let mut shown = Shown::from(row.number(metric::MESSAGES_PER_COMMIT)?);
-        if let Some(over) = row.metric(&metric::MESSAGES_PER_COMMIT.with(Variant::OverFloor)) {
+        if let Some(over) = row.metric(metric::MESSAGES_PER_COMMIT.with(Variant::OverFloor)) {
             shown.value += &format!(" ({})", quantity::count(over.value));
         }
         Some(shown)

@@ -54,6 +54,6 @@ fn smallest_cluster_key(row: &ScenarioResult) -> Option<Key> {
 fn size_throughput_column(replicas: usize) -> Column {
     Column::number(counted(replicas, "replica"), move |row| {
         let clients = row.scalability.as_ref()?.best_of(replicas)?.clients;
-        row.number(&metric::THROUGHPUT_PER_S.at(Part::Loop { replicas, clients }))
+        row.number(metric::THROUGHPUT_PER_S.at(Part::Loop { replicas, clients }))
     })
 }

@@ -27,7 +27,7 @@ const MIN_ROUNDS: usize = 200;
 /// The noise of one machine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Noise {
-    /// The [`NOISE_SCHEMA_VERSION`] of the program that wrote the file.
+    /// The `NOISE_SCHEMA_VERSION` of the program that wrote the file.
     pub schema_version: u32,
     /// The fingerprint of the machine.
     pub fingerprint: String,

@@ -72,7 +72,7 @@ impl Retention {
     }
 }
 
-/// The selection of entries and tuner trials that [`History::prune`] removes. Pinned entries are never removed.
+/// The selection of entries and tuner trials that `History::prune` removes. Pinned entries are never removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prune {
     /// The entries whose lifetime is over.

@@ -473,7 +473,7 @@ proptest! {
             prop_assert_eq!(&entry.summary.commit, &run.manifest.commit);
             prop_assert_eq!(&history.get(id).unwrap(), entry);
             for metric in metrics_of(result) {
-                let first = result.metric(&Key::parse(metric.key.name())).unwrap();
+                let first = result.metric(metric.key.name()).unwrap();
                 let points = history.query(metric.key.name(), &Filter::default()).unwrap();
                 let point = points.iter().find(|point| point.summary.id == id).unwrap();
                 prop_assert_eq!(

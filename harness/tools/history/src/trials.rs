@@ -91,7 +91,7 @@ impl History {
     }
 
     /// Returns the newest measurement of each combination of settings under these conditions. Real-time trials must
-    /// come from this machine, and no trial may be older than [`TRIAL_RETENTION`]. Failed trials are ignored, because
+    /// come from this machine, and no trial may be older than `TRIAL_RETENTION`. Failed trials are ignored, because
     /// the machine may have caused the failure.
     pub fn known_trials(
         &self,

@@ -77,7 +77,7 @@ impl FaultResult {
         let mut number = Number::unqualified(metric);
         let key = &metric.key;
         let end = |end| {
-            let end = self.metric(&key.with(end)).filter(|_| key.variant() == Variant::Plain);
+            let end = self.metric(key.with(end)).filter(|_| key.variant() == Variant::Plain);
             end.map(|end| end.value)
         };
         let is_time = metric.unit == "ns" && key.quantity().form != Form::Floor;

@@ -90,7 +90,7 @@ fn row_classifies_fault_metrics_using_their_fault() {
     row.faults = vec![fault(&[2_510; 3])];
     row.metrics =
         vec![Metric { key: Key::parse("cut_leader_unavailability_ns"), ..row.faults[0].metrics[0].clone() }];
-    assert_eq!(row.number(&Key::parse("cut_leader_unavailability_ns")).unwrap().kind, NumberKind::AtLeast);
+    assert_eq!(row.number("cut_leader_unavailability_ns").unwrap().kind, NumberKind::AtLeast);
     let of = |most| kept(&row, &row.metrics[0], 0.0, most);
     assert_eq!([of(2e9), of(60e9)], [ThresholdOutcome::No, ThresholdOutcome::Unknown]);
 }

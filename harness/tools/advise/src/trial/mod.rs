@@ -224,7 +224,7 @@ impl Trial {
     /// Measures one block on a fresh cluster with this seed. In real time the block lasts about `length`. In virtual
     /// time it runs the scenario's number of commands.
     ///
-    /// Invalid settings, and a cluster that does not commit with them, result in a [`TrialError::RunResults`].
+    /// Invalid settings, and a cluster that does not commit with them, result in a [`TrialError::Run`].
     pub fn block(&self, settings: &SettingValues, length: Duration, seed: u64) -> Result<Sample, TrialError> {
         if consensus_bench_load::interrupt::requested() {
             return Err(TrialError::Interrupted);

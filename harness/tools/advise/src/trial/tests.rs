@@ -29,7 +29,7 @@ pub(super) fn trial(order: Order, scenario: Scenario, goal: Goal) -> Trial {
         Job {
             name,
             protocol,
-            scenario: scenario,
+            scenario,
             settings,
             limits: Limits::default(),
             variant: Vec::new(),

@@ -276,7 +276,7 @@ fn failure_findings(counted: &Counts, policy: &Policy) -> Vec<Finding> {
 
 fn unit_and_direction(counted: &Counts, row: &str, metric: &str) -> Option<UnitAndDirection> {
     let result = counted.rows.iter().find(|result| row_of(result) == row)?;
-    let Metric { unit, better, .. } = result.metric(&Key::parse(metric))?;
+    let Metric { unit, better, .. } = result.metric(metric)?;
     Some(UnitAndDirection { unit: unit.clone(), better: *better })
 }
 

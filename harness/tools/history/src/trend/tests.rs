@@ -11,7 +11,7 @@ const COUNT: &str = "messages_per_commit";
 /// Returns a result with a time, an exact count and no other metrics.
 fn result(p99_ns: f64, count: f64) -> ScenarioResult {
     let mut result = files::sample_run().results.remove(0);
-    let p99 = Metric { value: p99_ns, ..result.metric(&Key::parse(P99)).unwrap().clone() };
+    let p99 = Metric { value: p99_ns, ..result.metric(P99).unwrap().clone() };
     let exact = Metric {
         key: Key::parse(COUNT),
         value: count,

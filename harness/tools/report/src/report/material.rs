@@ -119,7 +119,7 @@ impl Material {
         Ok(material)
     }
 
-    /// Loads the results under several names and [combines](Material::together) them. Also returns the number of rows
+    /// Loads the results under several names and combines them. Also returns the number of rows
     /// that later ones have replaced. Nothing more is read for those.
     pub fn load_together(store: &Store, references: &[String]) -> Result<(Material, usize), StoreError> {
         let loaded: Result<Vec<_>, _> =

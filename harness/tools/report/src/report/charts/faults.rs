@@ -155,7 +155,7 @@ fn outage_distribution(rows: &Rows, name: &str) -> ChartData {
 
 fn recovery_point(result: &ScenarioResult, name: &str, row: usize, key: &Key) -> Option<ChartPoint> {
     let fault = measured_fault(result, name)?;
-    let number = result.number(&key.at(Part::Episode(name.into()))).or_else(|| fault.number(key));
+    let number = result.number(key.at(Part::Episode(name.into()))).or_else(|| fault.number(key));
     let number = number.filter(|number| number.kind != NumberKind::Absent)?;
     let found = &number.metric;
     let complete = found.n as usize == fault.cycles.len();

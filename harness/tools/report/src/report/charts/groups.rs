@@ -30,9 +30,9 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 fn chart(rows: &Rows, key: &Key, label: &str) -> ChartData {
     let point = |row: &ScenarioResult, count: u64| {
         // The costs of a number of groups that did not run are estimates.
-        row.metric(&metric::BUSY_RESPONSE_NS_P50.at(Part::Groups(count)))?;
+        row.metric(metric::BUSY_RESPONSE_NS_P50.at(Part::Groups(count)))?;
         let number =
-            row.number(&key.at(Part::Groups(count))).filter(|number| number.kind != NumberKind::Absent)?;
+            row.number(key.at(Part::Groups(count))).filter(|number| number.kind != NumberKind::Absent)?;
         Some(ChartPoint::of_number(count as f64, number.metric.value, &number))
     };
     let series = rows.shown().map(|row| ChartSeries {

@@ -137,7 +137,7 @@ pub(super) fn metric_or_smallest(row: &ScenarioResult, key: &Key) -> Option<(Met
     }
     let Part::Cell { place, load, .. } = key.part() else { return None };
     let of = |cell: &ExactCell| {
-        let found = cell.metric(&key.at(Part::Whole))?;
+        let found = cell.metric(key.at(Part::Whole))?;
         let wanted = Part::Cell { place: place.clone(), replicas: cell.replicas, load: *load };
         (part_of(row, cell) == wanted).then(|| (found.clone(), Some(cell.replicas)))
     };

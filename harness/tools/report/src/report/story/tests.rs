@@ -214,7 +214,7 @@ fn sample_results(scenario: &str) -> Vec<ScenarioResult> {
 }
 
 fn material_with(results: Vec<ScenarioResult>) -> Material {
-    samples::material_from_results("a", RunResults { results: results, analysis: None, ..samples::run() })
+    samples::material_from_results("a", RunResults { results, analysis: None, ..samples::run() })
 }
 
 #[test]
