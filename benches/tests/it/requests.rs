@@ -64,7 +64,11 @@ fn requests_are_written_as_they_are_stored() {
 
 #[test]
 fn stored_answers_are_read() {
-    for (request, answer) in stored() {
+    for (request, mut answer) in stored() {
+        // The gate shrinks a failing seed itself, and so skips the schedule in an answer.
+        for finding in answer.get_mut("findings").and_then(Value::as_array_mut).into_iter().flatten() {
+            finding["shrunk"] = Value::Null;
+        }
         let read = match serde_json::from_value(request.clone()).unwrap() {
             ChildRequest::Protocols => through::<Vec<String>>,
             ChildRequest::Harness => through::<u32>,
@@ -164,7 +168,8 @@ fn refusals(report: &Value, side: &str) -> Vec<String> {
 }
 
 /// A word of the refused requests, the scenarios that are compared, and the row that lacks a verdict.
-const REFUSED: [(&str, &str, &str); 3] = [
+const REFUSED: [(&str, &str, &str); 4] = [
+    ("seeds", "small_writes,over_tcp", "paths/raft-rs"),
     ("failover", "small_writes,failover", "failover/raft-rs"),
     ("seeds", "small_writes", "paths/raft-rs"),
     ("block", "over_tcp", "over_tcp/raft-rs"),

@@ -424,9 +424,10 @@ impl ScenarioResult {
 
     /// Returns whether the measured phases of an open loop ended without a backlog or failures.
     fn kept_up(&self, success: f64) -> bool {
-        let (sent, succeeded) =
-            self.measured_intervals().fold((0, 0), |sum, one| (sum.0 + one.sent, sum.1 + one.succeeded));
-        sent > 0 && success >= MIN_KEPT_UP_RATIO && succeeded as f64 >= MIN_KEPT_UP_RATIO * sent as f64
+        let (sent, succeeded) = self
+            .measured_intervals()
+            .fold((0.0, 0.0), |sum, one| (sum.0 + one.sent as f64, sum.1 + one.succeeded as f64));
+        sent > 0.0 && success >= MIN_KEPT_UP_RATIO && succeeded >= MIN_KEPT_UP_RATIO * sent
     }
 
     /// Returns the evidence that response times are mostly queueing time and therefore depend on the offered rate, or

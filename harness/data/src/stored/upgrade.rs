@@ -3,7 +3,6 @@
 
 use super::episodes::reconstruct_work;
 use super::failure::served_nothing;
-use crate::analysis::rankings_of;
 use crate::results::{Ranking, RunResults, ScenarioResult};
 use crate::scenario::Place;
 use crate::scenario::place::PLACE_SEPARATOR;
@@ -20,13 +19,10 @@ impl ScenarioResult {
 }
 
 impl RunResults {
-    /// Ranks the rows again if the file ranks a disturbed time.
+    /// Drops an analysis that ranks a disturbed time, so that a report computes it again from the rows.
     pub(super) fn upgraded(mut self) -> RunResults {
-        if let Some(analysis) = &mut self.analysis
-            && self.results.iter().any(|row| analysis.rankings.iter().any(|one| ranks_disturbed(one, row)))
-        {
-            analysis.rankings = rankings_of(&self.results);
-        }
+        let is_sound = |ranking: &Ranking| !self.results.iter().any(|row| ranks_disturbed(ranking, row));
+        self.analysis = self.analysis.filter(|analysis| analysis.rankings.iter().all(is_sound));
         self
     }
 }
@@ -62,11 +58,20 @@ mod tests {
         run.analysis = Some(analysis_of(&run.results));
         let ranked_times = |run: &RunResults| {
             let read: RunResults = serde_json::from_str(&serde_json::to_string(run).unwrap()).unwrap();
-            let rankings = read.analysis.unwrap().rankings;
-            rankings.into_iter().find(|one| one.metric == "response_ns_p50").unwrap().places.len()
+            Some(
+                read.analysis?
+                    .rankings
+                    .into_iter()
+                    .find(|one| one.metric == "response_ns_p50")
+                    .unwrap()
+                    .places
+                    .len(),
+            )
         };
-        assert_eq!(ranked_times(&run), 3);
+        assert_eq!(ranked_times(&run), Some(3));
         run.results[0].disturbed.push("threads waited for a core".into());
-        assert_eq!(ranked_times(&run), 2);
+        assert_eq!(ranked_times(&run), None);
+        run.analysis = Some(analysis_of(&run.results));
+        assert_eq!(ranked_times(&run), Some(2));
     }
 }

@@ -58,11 +58,16 @@ pub fn policy(bytes: &[u8]) -> bool {
 pub fn scenario(bytes: &[u8]) -> bool {
     #[derive(Serialize)]
     struct File<'a> {
-        scenario: &'a [Scenario],
+        scenario: [&'a Scenario; 1],
     }
     let read = |text: &str| scenario::parse(FILE, text);
-    let again = |scenarios: &Vec<Scenario>| read(&toml_of(&File { scenario: scenarios }));
-    std::str::from_utf8(bytes).is_ok_and(|text| check(read(text), again).is_some())
+    // Only a scenario that needs no table beside it is serialized whole.
+    let again = |scenario: &Scenario| match scenario.as_stored() == *scenario {
+        true => read(&toml_of(&File { scenario: [scenario] })).map(|mut one| one.remove(0)),
+        false => Ok(scenario.clone()),
+    };
+    std::str::from_utf8(bytes)
+        .is_ok_and(|text| check(read(text), |all| all.iter().map(again).collect()).is_some())
 }
 
 /// Checks the parser of topologies, and calls the methods that a run would call on the result.
