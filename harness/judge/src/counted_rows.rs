@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use consensus_bench_data::exact_values::{exact_metrics, row_of};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Better, ScenarioResult};
+use consensus_bench_data::scenario::Work;
 use consensus_bench_paired::counted_side::{Counted, CountedSide};
 use consensus_bench_paired::counts::Values;
 use consensus_bench_paired::{BASE, HEAD, SideSetup};
@@ -48,24 +49,32 @@ pub(crate) fn judge_rows(
         setups.each_ref().map(|setup| setup.as_ref().map(CountedSide::Program)),
         policy,
     );
-    if *has_other_harness { across_harnesses(report) } else { report }
+    if !has_other_harness {
+        return report;
+    }
+    let mut report = across_harnesses(report, &rows[HEAD].scenario.work);
+    report.notes.push(OTHER_HARNESS.into());
+    report
 }
 
-/// Returns a report on rows that different harnesses have counted. Their allocated bytes include the simulator's buffers, so
-/// a change of those is inconclusive.
-fn across_harnesses(mut report: TierReport) -> TierReport {
+/// Returns a report on rows that different harnesses have counted. A workload's script says what is counted, but in a scenario
+/// the harness chooses the requests that count, so a change there is inconclusive. So is one of allocated bytes, which include
+/// the simulator's buffers.
+pub(crate) fn across_harnesses(mut report: TierReport, work: &Work) -> TierReport {
     for finding in &mut report.findings {
-        let is_of_bytes = finding
-            .metric
-            .as_ref()
-            .is_some_and(|key| key.has_quantity_of(metric::ALLOCATED_BYTES_PER_COMMIT));
-        if is_of_bytes && matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Improved) {
+        let reason = match &finding.metric {
+            Some(key) if key.has_quantity_of(metric::ALLOCATED_BYTES_PER_COMMIT) => {
+                "it includes the buffers of two different simulators"
+            }
+            Some(_) if *work != Work::Path => "two different harnesses chose the requests that count",
+            _ => continue,
+        };
+        if matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Improved) {
             finding.verdict = FindingVerdict::Inconclusive;
             finding.effect = VerdictEffect::Warn;
-            finding.reason = Some("it includes the buffers of two different simulators".into());
+            finding.reason = Some(reason.into());
         }
     }
-    report.notes.push(OTHER_HARNESS.into());
     report
 }
 
@@ -118,14 +127,17 @@ mod tests {
     use crate::report::{Finding, empty_report};
 
     #[test]
-    fn across_harnesses_only_allocated_bytes_are_inconclusive() {
+    fn across_harnesses_only_the_counts_of_a_script_block() {
         let findings = ["allocated_bytes_per_commit", "allocations_per_commit"].map(|name| Finding {
             metric: Some(Key::parse(&format!("lan_replicas_13_clients_64_{name}"))),
             verdict: FindingVerdict::Regressed,
             ..Finding::about("wan/a", VerdictEffect::Block)
         });
-        let report = across_harnesses(TierReport { findings: findings.into(), ..empty_report(Tier::Exact) });
-        let effects: Vec<_> = report.findings.iter().map(|finding| finding.effect).collect();
-        assert_eq!(effects, [VerdictEffect::Warn, VerdictEffect::Block]);
+        let report = TierReport { findings: findings.into(), ..empty_report(Tier::Exact) };
+        let effects = |work| {
+            across_harnesses(report.clone(), &work).findings.iter().map(|one| one.effect).collect::<Vec<_>>()
+        };
+        assert_eq!(effects(Work::Path), [VerdictEffect::Warn, VerdictEffect::Block]);
+        assert_eq!(effects(Work::Exact(Default::default())), [VerdictEffect::Warn; 2]);
     }
 }

@@ -11,7 +11,7 @@ use consensus_bench_run::workloads::WorkloadOutcome::{self, Failed, Measured, Un
 use consensus_bench_run::workloads::{PLAIN_SEED, Workload};
 
 use crate::benchmark::Benchmark;
-use crate::counted_rows::judge_rows;
+use crate::counted_rows::{across_harnesses, judge_rows};
 use crate::findings::{Findings, removal_finding, row_finding};
 use crate::pairing::{CompareOptions, Pairing};
 use crate::report::{Finding, FindingVerdict, ROW_IS_GONE, Tier, VerdictEffect, add_part, as_known};
@@ -88,6 +88,9 @@ fn judge_scenario(
         &mut found.counts,
         match base.counts == head.counts {
             true => row.equal(&base.counts, &rules),
+            false if pairing.note_on_harness().is_some() => {
+                across_harnesses(row.simulate([&base.counts, &head.counts], rules), &scenario.work)
+            }
             false => row.simulate([&base.counts, &head.counts], rules),
         },
     );

@@ -114,7 +114,7 @@ pub fn ask_within<T: DeserializeOwned>(
     let question = serde_json::to_vec(question).map_err(|error| failed(error.to_string()))?;
     // Clear the environment, because its size shifts the stack and thereby changes the speed of unrelated code.
     command.env_clear().env(VARIABLE, "1").envs(needed_to_start());
-    // A stored program may not look for an on-disk temporary folder by itself.
+    // Both sides keep their logs on the same disk, whichever folder each would choose.
     let beside = program.parent().filter(|_| in_memory(&std::env::temp_dir()).is_some());
     let on_disk = beside.and_then(|folder| Temporary::folder_in(folder).ok());
     command.envs(on_disk.iter().map(|folder| ("TMPDIR", folder.path())));

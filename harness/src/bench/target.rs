@@ -207,7 +207,7 @@ impl BenchTarget {
 }
 
 /// Returns a baseline that is compared or loaded, and that has only Criterion's samples. Criterion's default baseline is
-/// one, and so are those that earlier releases saved for `commit` and `paths`.
+/// one, and so are stored samples of `commit` and `paths`.
 fn baseline_of_criterion(
     scenarios: &[TargetScenario],
     samples: &SampleStore,

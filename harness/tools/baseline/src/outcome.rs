@@ -150,7 +150,7 @@ impl Outcome {
             // A workload that is new, or that fails on both sides, hides no regression.
             let may_hide = stored_name.is_some()
                 || finding.verdict == FindingVerdict::Missing && finding.effect == VerdictEffect::Block
-                || found.failures.iter().any(|(row, error)| finding.row == *row && !error.is_unsupported());
+                || found.failures.iter().any(|(row, _)| finding.row == *row);
             match finding.metric.is_none() || finding.verdict == FindingVerdict::Missing {
                 true if may_hide => rows[place].why_not = finding.details(),
                 true => {}

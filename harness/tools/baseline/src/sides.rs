@@ -59,8 +59,8 @@ impl<'a> RecordedSide<'a> {
     }
 }
 
-/// Returns whether two rows were measured by different harnesses. Within one release they were not. Across releases the programs
-/// tell, and without them it is assumed.
+/// Returns whether two rows were measured by different harnesses. Their programs tell, and without them the versions
+/// of their runs.
 pub(crate) fn have_other_harnesses(
     sides: [RecordedSide<'_>; 2],
     rows: [RowOfRun<'_>; 2],
@@ -68,7 +68,7 @@ pub(crate) fn have_other_harnesses(
 ) -> bool {
     let [base, head] = rows.map(|one| &one.run.manifest.harness_version);
     let program = |side: usize| sides[side].setup_of(store, rows[side]).ok().map(|setup| setup.program);
-    base != head && program(0).zip(program(1)).is_none_or(|(base, head)| harnesses_differ([&base, &head]))
+    program(0).zip(program(1)).map_or(base != head, |(base, head)| harnesses_differ([&base, &head]))
 }
 
 pub(crate) fn current_program() -> Result<PathBuf, ProgramError> {

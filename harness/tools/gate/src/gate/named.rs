@@ -112,7 +112,13 @@ pub(crate) fn compare_programs(
         gate.compare_reached(&Listings::of(&built)?, choose, &choice.options(&options.policy), &progress)?;
     findings.timings.seconds = started.elapsed().as_secs_f64();
     let sides = [&programs.base, &programs.head].map(|path| path.display().to_string());
-    Ok(report_of(&findings, sides, choice, options))
+    let mut report = report_of(&findings, sides, choice, options);
+    if let Some((row, _)) = findings.failures.iter().find(|(_, error)| error.is_unsupported())
+        && !report.has(Objection::Gap)
+    {
+        report.obstacles.push((Objection::Gap, format!("{row} could not be compared")));
+    }
+    Ok(report)
 }
 
 /// Judges the second of two protocols of this program against the first.
