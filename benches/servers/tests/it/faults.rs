@@ -41,7 +41,7 @@ fn correct_server_is_measured() {
         let result = run(server, &load(1_000, 1.0));
         assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
         assert!(result.safety.checked && result.metric("throughput_per_s").unwrap().value > 0.0);
-        let known: Vec<&str> = result.metrics.iter().map(|metric| metric.name.as_str()).collect();
+        let known: Vec<&str> = result.metrics.iter().map(|metric| metric.key.name()).collect();
         assert!(!known.contains(&"messages_per_commit"), "a server does not tell: {known:?}");
     }
 }
@@ -110,7 +110,7 @@ fn a_killed_leader_is_replaced_without_a_loss() {
         assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
         let [fault] = &result.faults[..] else { panic!("{:?}", result.faults) };
         assert!(fault.not_measured.is_none(), "{fault:?}");
-        let names: Vec<&str> = fault.metrics.iter().map(|metric| metric.name.as_str()).collect();
+        let names: Vec<&str> = fault.metrics.iter().map(|metric| metric.key.name()).collect();
         assert!(names.contains(&"new_leader_ns"), "it was not the leader that was hit: {names:?}");
         assert_eq!(names.contains(&"reads_unavailability_ns"), !settings.is_empty(), "{names:?}");
     }
@@ -143,7 +143,11 @@ fn leader_is_replaced_on_disk_errors_but_not_on_stalls() {
     let fault = |name: &str| result.faults.iter().find(|fault| fault.fault == name).unwrap();
     let metric = |of: &str, name: &str| {
         let metrics = &fault(of).metrics;
-        metrics.iter().find(|metric| metric.name == name).unwrap_or_else(|| panic!("{:?}", fault(of))).value
+        metrics
+            .iter()
+            .find(|metric| metric.key.name() == name)
+            .unwrap_or_else(|| panic!("{:?}", fault(of)))
+            .value
     };
     let stalled = "disk_stall_leader";
     assert!(metric(stalled, "unavailability_ns") > 1.5e9 && metric(stalled, "flushes_held") >= 1.0);

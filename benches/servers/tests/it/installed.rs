@@ -22,7 +22,7 @@ fn each_serves_and_keeps_what_it_acknowledged() {
         suite.get(name).map_err(skip::not_installed).ok();
     }
     let jobs = jobs_of(&suite, &scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();
-    for pair in jobs.iter().filter(|job| job.protocol.slowest_start() <= WAIT_TIMEOUT) {
+    for job in jobs.iter().filter(|job| job.protocol.slowest_start() <= WAIT_TIMEOUT) {
         let result = job.run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default());
         assert_eq!(result.outcome, Outcome::Completed, "{}: {:?}", result.protocol, result.safety);
         // Gossip may miss a node.
