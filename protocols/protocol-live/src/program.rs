@@ -45,8 +45,11 @@ pub fn find_program(product: &Product, chosen: Option<&Path>) -> Result<PathBuf,
         return Ok(chosen.into());
     }
     let Product { name, program, package, folders, .. } = *product;
-    let mut candidates = folders.iter().map(|folder| Path::new(folder).join(program)).chain([program.into()]);
-    candidates.find_map(|file| which::which(file).ok()).ok_or(Missing { name, program, package })
+    // The file need not be executable, because it may be a Java archive.
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let folders = folders.iter().map(PathBuf::from).chain(std::env::split_paths(&path));
+    let found = folders.map(|folder| folder.join(program)).find(|file| file.is_file());
+    found.ok_or(Missing { name, program, package })
 }
 
 /// Runs a command and returns the version that it prints: the first word that begins with digits and a dot. Returns
