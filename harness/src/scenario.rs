@@ -22,7 +22,7 @@ pub fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
 /// Parses and checks scenarios. `file` is the name of their source in error messages.
 ///
 /// ```
-/// let text = "[[scenario]]\nname = 'five'\nreplicas = 5\nmeasure.kind = 'fault_tolerance'";
+/// let text = "[[scenario]]\nname = 'five'\nreplicas = 5\nmeasure.kind = 'exact'";
 /// let scenarios = consensus_bench::scenario::parse("five.toml", text)?;
 /// assert_eq!(scenarios[0].replicas, 5);
 /// # Ok::<(), consensus_bench::scenario::ScenarioError>(())

@@ -12,7 +12,7 @@ use consensus_bench_model::model::by_simulation::{Simulator, predict};
 use consensus_bench_model::model::cells::cells;
 use consensus_bench_model::model::{
     HeldOut, MeasuredCells, ModelledLoad, PlaceModel, PredictedQuantity, Prediction, Setting, Standing,
-    Surroundings, place_text,
+    Surroundings,
 };
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::{Limits, RunError};
@@ -100,7 +100,7 @@ fn errors<'a>(held_out: impl Iterator<Item = &'a HeldOut>, quantity: PredictedQu
 /// closed loops and saturated open loops give information about throughput.
 fn judge(protocol: &str, sizes: &[usize], requests: u64) {
     let place = study(protocol, sizes, requests);
-    println!("{}", place_text(protocol, &place));
+    println!("{protocol}: {:?}", place.errors());
     let closed = || place.closed.iter().flat_map(|chosen| chosen.held_out());
     let open = || place.open.iter().flat_map(|chosen| chosen.held_out());
     let throughput = errors(closed().chain(open()), PredictedQuantity::Throughput);

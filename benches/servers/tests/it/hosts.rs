@@ -71,7 +71,7 @@ fn servers_on_a_host_are_loaded_killed_cut_off_and_read_back() {
     }
     let [load, faults] = &results.results[..] else { panic!("{} results", results.results.len()) };
     for generator in ["there", "there-2"] {
-        assert!(load.metric(&format!("response_ns_p50@{generator}")).is_some(), "{generator}");
+        assert!(load.metric(format!("response_ns_p50@{generator}")).is_some(), "{generator}");
     }
     assert!(faults.faults.iter().all(|fault| fault.not_measured.is_none()), "{:?}", faults.faults);
 

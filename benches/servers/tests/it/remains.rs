@@ -42,20 +42,18 @@ async fn killed_benchmark_stops_servers_and_next_run_removes_data() {
     let processes: Vec<PathBuf> =
         processes.split_whitespace().map(|id| Path::new("/proc").join(id)).collect();
     assert!(processes.len() >= 3 && processes.iter().all(|process| process.exists()));
-    let prefix = format!("consensus-bench-{}-", victim.id());
-    let left = || {
-        let names = Path::new("/dev/shm").read_dir().unwrap().flatten().map(|entry| entry.file_name());
-        names.filter(|name| name.to_string_lossy().starts_with(&prefix)).count()
-    };
+    // A node gets the cluster's folder in its environment.
+    let environment = std::fs::read_to_string(processes[0].join("environ")).unwrap();
+    let folder = Path::new(environment.split(' ').find(|word| word.starts_with("/dev/shm/")).unwrap());
     // Check before the kill, because afterwards another test's cluster may clean up.
-    assert_eq!(left(), 1);
+    assert!(folder.is_dir());
     victim.kill().unwrap();
     victim.wait().unwrap();
     while processes.iter().any(|process| is_running(process)) {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
     Mock::ordering(Slip::None).launch(LaunchSpec::in_memory(1)).await.unwrap().stop().await;
-    assert_eq!(left(), 0, "the next run cleans up");
+    assert!(!folder.exists(), "the next run cleans up");
 }
 
 /// Returns the id of the process that traces `process`, if any.

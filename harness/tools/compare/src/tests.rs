@@ -343,3 +343,12 @@ fn uncompared_row_fails_with_fail_on_regression() {
         "a count is gone"
     );
 }
+
+#[test]
+fn a_row_with_other_settings_is_not_compared_with_committed_counts() {
+    let mut row = files::sample_run().results.remove(0);
+    (row.scenario.work, row.settings) = (Work::Path, [("batch".into(), 3.0)].into());
+    let found = compare_rows_exact(&ExactValues::of([&row]), [(&row, other_settings(&row, &[].into()))]);
+    assert_eq!(found.refused[0].reason, "it ran with batch = 3, but the committed row used the defaults");
+    assert!(found.rows_gone.is_empty());
+}

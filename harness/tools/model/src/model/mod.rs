@@ -26,7 +26,7 @@ pub use cells::{MeasuredCell, MeasuredCells, ModelledLoad, Surroundings};
 pub(crate) use folds::Move;
 pub use folds::{ChosenLaw, ErrorSummary, HeldOut, PredictedQuantity, Standing};
 pub(crate) use text::predictions;
-pub use text::{place_text, text};
+pub use text::text;
 
 use consensus_bench_data::results::{Estimate, RunResults};
 use consensus_bench_data::scenario::Deployment;

@@ -21,11 +21,6 @@ pub fn text(model: &Model) -> String {
     lines.join("\n")
 }
 
-/// Formats the model of one environment.
-pub fn place_text(protocol: &str, place: &PlaceModel) -> String {
-    format!("{protocol}, {}", place_lines(place, None).join("\n"))
-}
-
 fn place_lines(place: &PlaceModel, deployment: Option<&Deployment>) -> Vec<String> {
     let closed = place.cells.iter().filter(|cell| matches!(cell.load, ModelledLoad::Clients(_))).count();
     let mut lines = vec![format!(
