@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use consensus_bench::bench::{BenchArgs, with_criterion};
 use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_load::generator::{ArrivalSchedule, Pacer, Recorder, RequestTracker};
 use consensus_bench_load::ledger::RequestEnd;
-use consensus_bench_load::load::{ArrivalSchedule, Pacer, Recorder, RequestTracker};
 use consensus_bench_process::exit::{EXIT_OK, final_code};
 use consensus_bench_process::output::say;
 use criterion::Criterion;

@@ -3,21 +3,22 @@
 
 use std::process::ExitCode;
 
+use consensus_bench_compare::counts::forked_runs::run_warmed;
+use consensus_bench_compare::counts::side::WorkloadsError;
+use consensus_bench_compare::request::{ChildRequest, HARNESS_VERSION};
+use consensus_bench_compare::timings::measure_row_block;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_explore::{ExploreError, ScheduleSeries, TraceRequest};
-use consensus_bench_gate::gate::instructions::count_work;
-use consensus_bench_gate::gate::run_schedules;
-use consensus_bench_paired::counted_side::WorkloadsError;
-use consensus_bench_paired::forked_runs::run_warmed;
-use consensus_bench_paired::measure_row_block;
-use consensus_bench_paired::request::{ChildRequest, HARNESS_VERSION};
+use consensus_bench_gate::instructions::count_work;
+use consensus_bench_gate::run_schedules;
 use consensus_bench_process::child::{VARIABLE, enable_child_requests};
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_process::printed;
 use consensus_bench_profile::{run_life_here, sample_block, sample_owners, sample_workloads};
-use consensus_bench_run::block::count_flushes;
-use consensus_bench_run::run::{Limits, RunError};
+use consensus_bench_run::count_flushes;
+use consensus_bench_run::job::Limits;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use thiserror::Error;
@@ -102,9 +103,7 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
             let mut protocol = suite.get(&protocol)?.clone();
             protocol.settings = settings.unwrap_or(protocol.settings);
             let job = job_of(&protocol, &Scenario::named("flushes"), Limits::default());
-            serde_json::to_string(&consensus_bench_run::run::isolated(&*job.protocol, || {
-                count_flushes(&job)
-            })?)?
+            serde_json::to_string(&consensus_bench_run::isolated(&*job.protocol, || count_flushes(&job))?)?
         }
         ChildRequest::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
         ChildRequest::Workloads(asked) => serde_json::to_string(&asked.answer(suite)?)?,

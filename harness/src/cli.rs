@@ -48,7 +48,7 @@ use consensus_bench_process::child;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_USAGE, final_code, with_final_code};
 use consensus_bench_process::output::{check_stdout, note, with_own_command};
 use consensus_bench_profile::command as profile;
-use consensus_bench_run::run::stoppable;
+use consensus_bench_run::stoppable;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_table::fit_terminal;
 use failure::Failure;

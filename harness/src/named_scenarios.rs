@@ -1,9 +1,9 @@
 //! The scenarios that a name or a filter can select besides those of a preset or a file.
 
 use consensus_bench_command::store;
+use consensus_bench_compare::benchmark::standard_scenarios;
+use consensus_bench_compare::policy::workspace_policy;
 use consensus_bench_data::scenario::{Scenario, Scenarios};
-use consensus_bench_judge::benchmark::standard_scenarios;
-use consensus_bench_judge::policy::workspace_policy;
 use consensus_bench_process::output::note;
 
 /// Returns the policy's own scenarios and the standard benchmarks, as far as `file` has none of their names. A damaged

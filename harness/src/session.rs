@@ -17,6 +17,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 pub(crate) use baseline::{COMPARISON_PAGE, check_policy, fails_by_variable};
+use consensus_bench_compare::pairing::RuleOverrides;
+use consensus_bench_compare::timings::fresh_life::run_with_fresh_lives;
 use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::write_results;
@@ -26,20 +28,18 @@ use consensus_bench_data::results::{
 use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_data::{machine, topology};
 use consensus_bench_history::{History, Retention};
-use consensus_bench_judge::RuleOverrides;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Steps, Verbosity};
 use consensus_bench_load::quantity::counted;
-use consensus_bench_paired::fresh_life::run_with_fresh_lives;
 use consensus_bench_process::exit::{
     EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations, unless_interrupted,
 };
 use consensus_bench_process::output::{has_failed, note, say};
 use consensus_bench_run::admission::Admission;
+use consensus_bench_run::estimate_capacity;
 use consensus_bench_run::hooks;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::typed_arguments;
-use consensus_bench_run::run::estimate_capacity;
 use consensus_bench_run::settle::scaled_job_of;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::{CodePath, protocol_of};

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use consensus_bench::suite::Suite;
 use consensus_bench::{bench, cli};
-use consensus_bench_judge::benchmark::LOOPS;
+use consensus_bench_compare::benchmark::LOOPS;
 use consensus_bench_load::reference::{KEPT, Reference};
 use serde_json::Value;
 

@@ -9,7 +9,7 @@ mod closed_loop;
 mod paths;
 mod relay;
 
-use consensus_bench_gate::gate::instructions::Per;
+use consensus_bench_gate::instructions::Per;
 
 pub use closed_loop::ClosedLoop;
 pub use relay::{Relay, RelayMessage};

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_load::generator::{ArrivalSchedule, Recorder, RequestTracker};
 use consensus_bench_load::ledger::RequestEnd;
-use consensus_bench_load::load::{ArrivalSchedule, Recorder, RequestTracker};
 use protocol_core::{
     Answers, Command, CommandId, Committed, LaunchError, Phases, Simulation, SimulationSpec, Slot, Time, Wire,
 };

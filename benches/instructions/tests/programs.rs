@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 
-use consensus_bench_gate::gate::instructions::WorkloadCounts;
+use consensus_bench_gate::instructions::WorkloadCounts;
 use consensus_bench_instructions::names;
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use consensus_bench::bench::BenchArgs;
-use consensus_bench_load::load::ClosedLoop;
+use consensus_bench_load::generator::ClosedLoop;
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::exit::{EXIT_OK, final_code};
 use consensus_bench_process::output::say;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use consensus_bench::suite::Suite;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::scenario::Scenarios;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use protocol_core::{
     Cluster, Descriptor, LaunchError, LaunchSpec, Protocol, Quorums, Settings, Simulation, SimulationSpec,

@@ -6,8 +6,8 @@ use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::results::groups_in;
 use consensus_bench_data::scenario::{Clock, Scenario, Scenarios, Work};
 use consensus_bench_load::progress::Progress;
-use consensus_bench_report::report::brief::brief_tables;
-use consensus_bench_run::run::Limits;
+use consensus_bench_report::brief::brief_tables;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::shorten::for_test;
 

@@ -258,7 +258,8 @@ fn the_model_predicts_each_deployment_on_its_own_machines() {
         assert!(predicted["place"].as_str().unwrap().contains("a network card of"), "{predicted}");
         assert_eq!(found["model"]["deployments"][index]["card_bytes_per_s"], card);
     }
-    let stored = consensus_bench_model::model::file::read(&place.home().join("models/raft-rs.json")).unwrap();
+    let stored =
+        consensus_bench_model::fitted::file::read(&place.home().join("models/raft-rs.json")).unwrap();
     assert_eq!(stored.places.len(), 2);
 }
 

@@ -4,13 +4,14 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use consensus_bench_compare::{ExactValues, compare_exact};
+use consensus_bench_compare::rows::compare_exact;
+use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::scenario::Scenarios;
 use consensus_bench_data::scenario::Work;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 
 use crate::place::{Place, text};
 

@@ -4,13 +4,13 @@
 
 use std::path::Path;
 
+use consensus_bench_compare::policy::Policy;
 use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::scenario::Scenarios;
 use consensus_bench_data::scenario::{Scenario, StorageConfig, Work};
-use consensus_bench_gate::gate::policy::Policy;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::shorten;
 use protocol_core::Order;
 

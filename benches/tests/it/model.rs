@@ -8,14 +8,15 @@ use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NetworkConfig, Scenario, StorageConfig, Work};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_model::calibration::WorkCosts;
-use consensus_bench_model::model::by_simulation::{Simulator, predict};
-use consensus_bench_model::model::cells::cells;
-use consensus_bench_model::model::{
+use consensus_bench_model::fitted::by_simulation::{Simulator, predict};
+use consensus_bench_model::fitted::cells::cells;
+use consensus_bench_model::fitted::{
     HeldOut, MeasuredCells, ModelledLoad, PlaceModel, PredictedQuantity, Prediction, Setting, Standing,
     Surroundings,
 };
 use consensus_bench_run::admission::jobs_of;
-use consensus_bench_run::run::{Limits, RunError};
+use consensus_bench_run::job::Limits;
+use consensus_bench_run::runner::RunError;
 
 /// The topology of one rack. Its links are so short that CPU costs dominate, as when all replicas are in one process.
 /// With longer links, a load would need more time to reach a steady state.

@@ -8,7 +8,7 @@ use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_table::election_time_out;
 use protocol_core::{ClusterSpec, LaunchError, Protocol, Replicas};
 

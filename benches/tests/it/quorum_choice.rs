@@ -3,8 +3,8 @@
 
 use std::process::Output;
 
-use consensus_bench_model::model::by_simulation::spec_at;
-use consensus_bench_model::model::quorum_latency::{CommandKind, Pattern, Sites};
+use consensus_bench_model::fitted::by_simulation::spec_at;
+use consensus_bench_model::fitted::quorum_latency::{CommandKind, Pattern, Sites};
 use consensus_bench_model::quorum_choice::{Choice, Latency, Wishes, rank, verify};
 use protocol_core::{Protocol, Settings};
 use serde_json::Value;

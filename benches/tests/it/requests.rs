@@ -5,12 +5,13 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
+use consensus_bench_compare::request::{ChildRequest, WorkloadsRequest};
+use consensus_bench_compare::sides::SideSetup;
+use consensus_bench_compare::timings::Readings;
+use consensus_bench_compare::timings::fresh_life::LifeResponse;
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_gate::gate::BatchResult;
-use consensus_bench_gate::gate::instructions::CountResponse;
-use consensus_bench_paired::fresh_life::LifeResponse;
-use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
-use consensus_bench_paired::{Readings, SideSetup};
+use consensus_bench_gate::BatchResult;
+use consensus_bench_gate::instructions::CountResponse;
 use consensus_bench_profile::{FunctionSamples, Owners};
 use consensus_bench_run::workloads::{CodePath, Workload, WorkloadOutcome};
 use serde::Serialize;

@@ -3,7 +3,7 @@
 use consensus_bench_data::scenario::Arrivals;
 use consensus_bench_data::scenario::Scenarios;
 use consensus_bench_load::progress::Progress;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::shorten;
 

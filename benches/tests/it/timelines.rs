@@ -4,7 +4,7 @@
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{CycleRecord, Demand, NumberKind, Outcome, ScenarioResult, Strike};
 use consensus_bench_data::scenario::{EventKind, Scenarios};
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};

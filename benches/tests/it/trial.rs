@@ -13,7 +13,7 @@ use consensus_bench_data::scenario::{
 };
 use consensus_bench_load::progress::Progress;
 use consensus_bench_model::calibration::WorkCosts;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 
 const ROUNDS: TrialLength = TrialLength { rounds: 6, block: Duration::from_millis(40), seed: 3 };

@@ -11,8 +11,9 @@ use consensus_bench_advise::tune::{
 use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::{CostsConfig, ExactPlan, Scenario, StorageConfig, Work};
 use consensus_bench_model::calibration::WorkCosts;
-use consensus_bench_run::run::LivePlan;
-use consensus_bench_run::run::{Limits, live_real};
+use consensus_bench_run::LivePlan;
+use consensus_bench_run::job::Limits;
+use consensus_bench_run::live_real;
 use consensus_bench_run::settle::job_of;
 
 const SEEDS: std::ops::Range<u64> = 1..5;

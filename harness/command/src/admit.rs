@@ -5,7 +5,7 @@ use consensus_bench_load::quantity::in_unit;
 use consensus_bench_process::output::note;
 use consensus_bench_run::admission::{Admission, jobs_of};
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::suite::Suite;
 
 use super::failure::Failure;

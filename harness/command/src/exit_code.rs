@@ -5,7 +5,7 @@ use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_data::topology::TopologyError;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, exit_code_of_file};
 use consensus_bench_run::costs::CalibrationError;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::SuiteError;
 use consensus_bench_store::{StoreError, exit_code_of};
 use protocol_core::LaunchError;

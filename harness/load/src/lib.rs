@@ -5,9 +5,9 @@
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 pub mod command_maker;
+pub mod generator;
 pub mod interrupt;
 pub mod ledger;
-pub mod load;
 pub mod load_kind;
 pub mod machine;
 pub mod no_op;

@@ -10,8 +10,8 @@ use consensus_bench_data::results::{NO_OP, Refused};
 use consensus_bench_data::scenario::{Placement, Scenario, Work};
 
 use crate::job::{Job, Limits};
+pub use crate::needs::Needs;
 use crate::place::{is_program, is_server};
-pub use crate::run::needs::Needs;
 use crate::settle::job_of;
 use crate::suite::{Registration, Suite, SuiteError};
 pub use manner::{Manner, cores, of_each_scenario};

@@ -14,7 +14,7 @@ use hdrhistogram::serialization::{Deserializer, Serializer, V2DeflateSerializer}
 
 use consensus_bench_data::files::{FileError, write_atomically};
 use consensus_bench_data::results::ScenarioResult;
-use consensus_bench_load::load::{IntervalRecord, PhaseRecord, Recorder};
+use consensus_bench_load::generator::{IntervalRecord, PhaseRecord, Recorder};
 use thiserror::Error;
 
 use crate::measure::{GeneratorRecord, OF};

@@ -1,7 +1,7 @@
 //! The steps of a bench target, with their durations.
 
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 
 use super::args::BenchArgs;

@@ -3,8 +3,8 @@
 //! A bench target cannot know whether cargo will run another target after it. The first target without a match of its
 //! own therefore searches all scenarios, runs those that match, and fails if none does.
 
+use consensus_bench_compare::benchmark::{COMMIT, split_row};
 use consensus_bench_data::text::did_you_mean;
-use consensus_bench_judge::benchmark::{COMMIT, split_row};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 

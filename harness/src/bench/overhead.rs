@@ -8,14 +8,14 @@
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
+use consensus_bench_compare::benchmark::commit;
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_judge::benchmark::commit;
 use consensus_bench_load::progress::{Step, Steps};
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, with_final_code};
 use consensus_bench_process::output::say;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, order};

@@ -1,7 +1,7 @@
 //! The overview, which answers the main questions for one protocol of each family. It omits measurements that another
 //! scenario or the gate's exact tier already covers.
 
-use consensus_bench_judge::benchmark::commit;
+use consensus_bench_compare::benchmark::commit;
 use consensus_bench_process::caller::variable;
 use consensus_bench_run::settle::shorten::for_overview;
 use consensus_bench_run::suite::Suite;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use consensus_bench_process::output::{note, say};
 use consensus_bench_profile::command::{advice_if_out_of_process, in_new_run};
 use consensus_bench_profile::{FEWEST_SAMPLES, profile_benchmark};
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 
 use super::closed::ClosedLoops;

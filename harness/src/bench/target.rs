@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use consensus_bench_command::store;
+use consensus_bench_compare::benchmark::is_standard;
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_history::{HistoryError, Retention};
-use consensus_bench_judge::benchmark::is_standard;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_USAGE};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_process::printed;
 use consensus_bench_run::admission::{Admission, floor_of};
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::shorten::for_test;
 use consensus_bench_run::suite::{Registration, Suite};

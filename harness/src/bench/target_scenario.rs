@@ -1,10 +1,10 @@
 //! The scenarios of a bench target, each with its protocols.
 
+use consensus_bench_compare::benchmark::{PATHS_NAME, commit};
 use consensus_bench_data::scenario::{Scenario, ScenarioError, Work};
-use consensus_bench_judge::benchmark::{PATHS_NAME, commit};
 use consensus_bench_profile::is_simulated;
 use consensus_bench_run::admission::suite_for;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_run::workloads::CodePath;

@@ -15,7 +15,7 @@ use consensus_bench_model::calibration::{
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say};
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 use consensus_bench_table::quantity;
@@ -285,7 +285,7 @@ fn print(calibration: &Calibration, not_calibrated: &[(String, String)], path: &
 #[cfg(test)]
 mod tests {
     use clap::FromArgMatches;
-    use consensus_bench_load::load::ClosedLoopError;
+    use consensus_bench_load::generator::ClosedLoopError;
     use protocol_core::LaunchError;
 
     use super::*;

@@ -6,21 +6,21 @@ mod committed;
 use std::path::Path;
 
 use clap::Args;
-use consensus_bench_baseline::{
+use consensus_bench_compare::baseline::{
     RecordedSide, RerunOptions, Selection, USUAL_BUDGET, Wanted, compare_recorded, note_on_changes,
 };
+use consensus_bench_compare::benchmark::{split_row, without_read_mode};
+use consensus_bench_compare::policy::Policy;
+use consensus_bench_compare::verdict::Report;
+use consensus_bench_compare::view::format::OutputFormat;
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::results::NO_OP;
-use consensus_bench_gate::gate::output::OutputFormat;
-use consensus_bench_gate::gate::{GateOptions, Programs, change_between};
-use consensus_bench_judge::benchmark::{split_row, without_read_mode};
-use consensus_bench_judge::policy::Policy;
-use consensus_bench_judge::report::Report;
+use consensus_bench_gate::{GateOptions, Programs, change_between};
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::unless_interrupted;
 use consensus_bench_process::output::{note, say};
-use consensus_bench_report::report::page::answer_page;
+use consensus_bench_report::page::answer_page;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::{EXACT_BASELINE, NamedRuns, Store, StoreError, features_of};
 use consensus_bench_table::distinct;
@@ -213,6 +213,7 @@ impl Compare {
         let policy = &policy;
         let protocols: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
         let options = RerunOptions {
+            profiler: &consensus_bench_profile::Profiles,
             store: &store,
             policy,
             protocols: &protocols,

@@ -1,10 +1,10 @@
 //! `consensus-bench list`: lists the protocols, the scenarios and the other benchmarks.
 
+use consensus_bench_compare::benchmark::split_row;
+use consensus_bench_compare::policy::with_all_paths;
 use consensus_bench_data::results::{ClusterQuorums, guarantee_in_words, quorums_in_words};
 use consensus_bench_data::scenario::{Scenario, Scenarios, Work};
 use consensus_bench_data::text::did_you_mean;
-use consensus_bench_judge::benchmark::split_row;
-use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{say, with_own_command};
 use consensus_bench_run::families;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_gate::gate::as_typed;
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_process::named_manifests::{self, NamedManifest, Referent};
 use consensus_bench_run::manifests::{self, read};
 use consensus_bench_run::place::start_again;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_command::lists::expand_all;
-use consensus_bench_judge::benchmark::split_row;
-use consensus_bench_judge::report::RowName;
+use consensus_bench_compare::benchmark::split_row;
+use consensus_bench_compare::verdict::RowName;
 use consensus_bench_run::families;
 use consensus_bench_run::suite::Suite;
 
@@ -110,7 +110,7 @@ fn remove_duplicates(names: &mut Vec<String>) {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use consensus_bench_gate::gate::report::Tier;
+    use consensus_bench_compare::verdict::Tier;
 
     use super::*;
     use crate::cli::Arguments;

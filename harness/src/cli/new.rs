@@ -21,23 +21,23 @@ use super::failure::Failure;
 
 /// The files of a new package. The placeholders `NAME`, `CRATE` and `SOURCE` are replaced.
 const FILES: [(&str, &str); 10] = [
-    (MANIFEST, include_str!("../../new/Cargo.toml.in")),
-    (README, include_str!("../../new/README.md")),
-    ("src/lib.rs", include_str!("../../new/lib.rs")),
-    ("src/main.rs", include_str!("../../new/main.rs")),
-    ("benches/overview.rs", include_str!("../../new/overview.rs")),
-    ("benches/paths.rs", include_str!("../../new/paths.rs")),
-    (TESTS, include_str!("../../new/conformance.rs")),
-    (".cargo/config.toml", include_str!("../../new/config.toml")),
-    (POLICY, include_str!("../../new/policy.toml")),
+    (MANIFEST, include_str!("../../templates/Cargo.toml.in")),
+    (README, include_str!("../../templates/README.md")),
+    ("src/lib.rs", include_str!("../../templates/lib.rs")),
+    ("src/main.rs", include_str!("../../templates/main.rs")),
+    ("benches/overview.rs", include_str!("../../templates/overview.rs")),
+    ("benches/paths.rs", include_str!("../../templates/paths.rs")),
+    (TESTS, include_str!("../../templates/conformance.rs")),
+    (".cargo/config.toml", include_str!("../../templates/config.toml")),
+    (POLICY, include_str!("../../templates/policy.toml")),
     // The policy and the committed counts are located relative to this folder.
     ("baselines/.gitkeep", ""),
 ];
 /// The GitHub workflows, which belong at the root of the repository. `PLACE` is the package's folder within the
 /// repository.
 const WORKFLOWS: [(&str, &str); 2] = [
-    (".github/workflows/bench.yml", include_str!("../../new/bench.yml")),
-    (".github/workflows/bench-comment.yml", include_str!("../../new/bench-comment.yml")),
+    (".github/workflows/bench.yml", include_str!("../../templates/bench.yml")),
+    (".github/workflows/bench-comment.yml", include_str!("../../templates/bench-comment.yml")),
 ];
 const MANIFEST: &str = "Cargo.toml";
 const README: &str = "README.md";

@@ -16,7 +16,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_UNSAFE};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_profile::{ProfileFiles, growing};
-use consensus_bench_run::findings::Background;
+use consensus_bench_run::bottlenecks::Background;
 use consensus_bench_run::reading::names_in_modes;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;

@@ -5,15 +5,15 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use consensus_bench_compare::compare_rows;
+use consensus_bench_compare::rows::compare_rows;
 use consensus_bench_data::files::{is_standard_output, write_atomically};
 use consensus_bench_exchange::export::{ToolFormat, export};
 use consensus_bench_history::now_unix_ms;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say};
-use consensus_bench_report::report::material::Material;
-use consensus_bench_report::report::page::{compare_page, page_at};
-use consensus_bench_report::report::{DEFAULT_FILE, data, terminal};
+use consensus_bench_report::material::Material;
+use consensus_bench_report::page::{compare_page, page_at};
+use consensus_bench_report::{DEFAULT_FILE, data, terminal};
 use consensus_bench_store::{NamedRuns, Store};
 use consensus_bench_table::quantity::counted;
 

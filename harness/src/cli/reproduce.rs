@@ -17,8 +17,8 @@ use consensus_bench_owned::Temporary;
 use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_run::admission::{Admission, jobs_of};
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::job::{Job, name_variants};
-use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::lock_file_of;
 

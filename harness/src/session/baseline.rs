@@ -1,23 +1,24 @@
 //! A run's use of baselines: it saves its results with its program, and compares itself with an earlier program by
 //! running both.
 
-use consensus_bench_baseline::{
+use consensus_bench_command::failure::Failure;
+use consensus_bench_compare::baseline::{
     OVERVIEW_BUDGET, Outcome, RecordedSide, RerunOptions, Selection, USUAL_BUDGET, compare_recorded,
     reason_unusable,
 };
-use consensus_bench_command::failure::Failure;
-use consensus_bench_compare::{common_rows, row_of};
+use consensus_bench_compare::benchmark::blocks::why_not_judged;
+use consensus_bench_compare::policy::workspace_policy;
+use consensus_bench_compare::rows::common_rows;
+use consensus_bench_compare::verdict::{FindingVerdict, Objection, Report as Judged};
 use consensus_bench_data::escape::as_typed;
+use consensus_bench_data::exact_values::row_of;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::results::{Outcome as RowOutcome, ScenarioResult};
-use consensus_bench_gate::gate::change_between;
-use consensus_bench_judge::policy::workspace_policy;
-use consensus_bench_judge::report::{FindingVerdict, Objection, Report as Judged};
-use consensus_bench_judge::why_not_judged;
+use consensus_bench_gate::change_between;
 use consensus_bench_load::progress::Steps;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE, record_violation};
 use consensus_bench_process::output::{has_failed, note, say};
-use consensus_bench_report::report::page::answer_page;
+use consensus_bench_report::page::answer_page;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::{NamedRuns, Store, StoreError};
@@ -131,6 +132,7 @@ impl Session {
         let protocols: Vec<&str> = self.descriptors.keys().map(String::as_str).collect();
         let policy = &workspace_policy(&self.store, None)?.0;
         let options = RerunOptions {
+            profiler: &consensus_bench_profile::Profiles,
             store: &self.store,
             policy,
             change: &|base, head| change_between(&self.suite, &self.store, policy, base, head),

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
+use consensus_bench_compare::timings::fresh_life::run_with_fresh_lives;
+use consensus_bench_compare::timings::turns::run_in_turns;
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use consensus_bench_paired::fresh_life::run_with_fresh_lives;
-use consensus_bench_paired::turns::run_in_turns;
 use consensus_bench_run::admission::{Admission, Manner, of_each_scenario};
 use consensus_bench_run::job::Job;
 

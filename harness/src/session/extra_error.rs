@@ -5,7 +5,7 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_process::exit::print_violations;
 use consensus_bench_process::output::{note, report_error};
 use consensus_bench_profile::ProfileError;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_store::StoreError;
 use thiserror::Error;
 

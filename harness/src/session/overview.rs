@@ -4,12 +4,12 @@
 use std::path::Path;
 
 use consensus_bench_advise::measured::is_measured;
-use consensus_bench_baseline::{Wanted, has_seeds, reason_unusable};
+use consensus_bench_compare::baseline::{Wanted, has_seeds, reason_unusable};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_process::exit::EXIT_OK;
-use consensus_bench_report::report::material::Material;
-use consensus_bench_report::report::page::page_at;
+use consensus_bench_report::material::Material;
+use consensus_bench_report::page::page_at;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::PATHS;
 

@@ -11,10 +11,10 @@ use consensus_bench_data::scenario::Work;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::Step;
 use consensus_bench_profile::{PROFILE_FOLDER, ProfiledBuild, take_profile};
-use consensus_bench_report::report::material::Material;
-use consensus_bench_report::report::story::families;
+use consensus_bench_report::material::Material;
+use consensus_bench_report::story::families;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::place::is_server;
-use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
 use super::Session;

@@ -6,7 +6,7 @@ use consensus_bench_run::admission::{Manner, cores, of_each_scenario};
 use consensus_bench_run::duration::Estimator;
 use consensus_bench_run::hooks::HookTime;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::{CodePath, protocol_of};

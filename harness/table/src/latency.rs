@@ -2,7 +2,7 @@
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::ScenarioResult;
-use consensus_bench_load::load::LatencyPart;
+use consensus_bench_load::generator::LatencyPart;
 
 use super::numbers::{format_with_bounds, render_wide_table};
 use super::quantity::{self, NOTHING};

@@ -128,7 +128,7 @@ fn notes(row: &ScenarioResult) -> Vec<String> {
 mod tests {
 
     use consensus_bench_data::results::{Metric, Outcome, ResourceUse};
-    use consensus_bench_run::findings::{Facts, Finding, find};
+    use consensus_bench_run::bottlenecks::{Facts, Finding, find};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use consensus_bench_data::scenario::Scenario;
 use consensus_bench_profile::ProfiledLoad;
 use consensus_bench_profile::run_load;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 
 use crate::toys::{CPU_NS_OF_PROCESS, Conduct, Toy};
 

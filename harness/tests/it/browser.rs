@@ -4,18 +4,18 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use consensus_bench_compare::compare_rows;
+use consensus_bench_compare::findings::Findings;
+use consensus_bench_compare::policy::Policy;
+use consensus_bench_compare::rows::compare_rows;
+use consensus_bench_compare::verdict::{Finding, FindingVerdict, Report, Scope, Shift, VerdictEffect};
 use consensus_bench_data::files::read_results;
 use consensus_bench_data::metric::CPU_NS_PER_COMMIT;
-use consensus_bench_judge::Findings;
-use consensus_bench_judge::policy::Policy;
-use consensus_bench_judge::report::{Finding, FindingVerdict, Report, Scope, Shift, VerdictEffect};
 use consensus_bench_profile::{
     Frame, PROFILE_FOLDER, ProfileFiles, ProfiledWorkload, Samples, Stack, attribute,
 };
-use consensus_bench_report::report::material::Material;
-use consensus_bench_report::report::page::compare_page;
-use consensus_bench_report::report::page::{answer_page, page};
+use consensus_bench_report::material::Material;
+use consensus_bench_report::page::compare_page;
+use consensus_bench_report::page::{answer_page, page};
 use consensus_bench_store::{NamedRuns, Store};
 
 /// The names of Chromium's executable on different systems.

@@ -168,7 +168,7 @@ fn noise() -> Parser {
 }
 
 fn policy() -> Parser {
-    Parser::new(promise::policy, &["judge/policy.toml"])
+    Parser::new(promise::policy, &["compare/policy.toml"])
 }
 
 fn scenario() -> Parser {

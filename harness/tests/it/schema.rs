@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use consensus_bench_compare::verdict::GateVerdict;
+use consensus_bench_compare::view::json::GateReport;
 use consensus_bench_data::files;
 use consensus_bench_data::files::SAMPLE;
 use consensus_bench_data::stored::ResultsFile;
-use consensus_bench_gate::gate::report::GateVerdict;
-use consensus_bench_judge::json::GateReport;
 use consensus_bench_profile::Attribution;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use consensus_bench_compare::compare_rows;
+use consensus_bench_compare::rows::compare_rows;
 use consensus_bench_data::files;
 use consensus_bench_data::files::SAMPLE;
 use consensus_bench_data::results::RunResults;

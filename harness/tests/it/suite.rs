@@ -10,7 +10,7 @@ use consensus_bench_data::results::Outcome;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 
 use crate::primary_backup::{Slip, WithSlip};
 use crate::toys::{Conduct, Toy};

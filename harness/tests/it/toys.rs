@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use protocol_core::{
     AppliedLog, Cluster, Committed, Descriptor, Family, Fault, FaultError, Floors, LaunchError, LaunchSpec,
     Observation, Phases, ProcessUse, Protocol, ReplicaId, ReplicaStatus, Request, Simulation, SimulationSpec,

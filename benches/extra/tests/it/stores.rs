@@ -10,7 +10,7 @@ use consensus_bench_data::results::Outcome;
 use consensus_bench_extra::Redb;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use protocol_conformance::conformance::stores;
 use protocol_core::{Command, CommandId, FaultyDisk, Wal};
 

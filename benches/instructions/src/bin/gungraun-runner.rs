@@ -4,7 +4,7 @@
 use std::io::Read;
 use std::process::{Command, ExitCode, Stdio};
 
-use consensus_bench_gate::gate::instructions::NO_VALGRIND;
+use consensus_bench_gate::instructions::NO_VALGRIND;
 use consensus_bench_process::exit::{EXIT_REGRESSION, EXIT_TOOL};
 use gungraun_runner::error::Error;
 

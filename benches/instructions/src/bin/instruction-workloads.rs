@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use consensus_bench::resources::CountingAllocator;
-use consensus_bench_gate::gate::instructions::{Per, WorkloadCounts};
+use consensus_bench_gate::instructions::{Per, WorkloadCounts};
 use consensus_bench_instructions::{names, prepare};
 use consensus_bench_process::exit::{EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_run::resources::ThreadHeapCounts;

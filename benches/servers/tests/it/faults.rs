@@ -8,7 +8,7 @@ use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::scenario::Scenarios;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use protocol_core::Protocol;
 use protocol_live::Server;

@@ -6,7 +6,7 @@ use consensus_bench::scenario;
 use consensus_bench_data::results::{Outcome, verdict_of};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_servers::acknowledgement::observe;
 use protocol_core::Order;
 

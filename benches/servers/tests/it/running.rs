@@ -11,7 +11,7 @@ use consensus_bench::suite::Suite;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use protocol_core::{Fault, LaunchSpec, Protocol, ReplicaId};
 use protocol_live::{Access, Running, Server, Service, endpoints};
 

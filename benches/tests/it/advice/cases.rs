@@ -7,7 +7,7 @@ use consensus_bench::scenario;
 use consensus_bench_data::results::{Better, ScenarioResult};
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 
 use super::planted::{Plant, Planted};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use consensus_bench_data::results::{Change, ClusterConduct, TimingUsed};
 use consensus_bench_data::scenario::Arrivals;
-use consensus_bench_run::findings::{Facts, TunableValue, find};
-use consensus_bench_run::run::{VirtualCluster, VirtualOpenLoop};
+use consensus_bench_run::bottlenecks::{Facts, TunableValue, find};
+use consensus_bench_run::{VirtualCluster, VirtualOpenLoop};
 use protocol_core::{Order, Role, SimulationSpec, Timing};
 
 const PAYLOAD_BYTES: usize = 1 << 20;

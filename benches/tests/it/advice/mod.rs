@@ -15,9 +15,9 @@ use consensus_bench_data::results::{
 use consensus_bench_data::scenario::Scenarios;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
-use consensus_bench_run::findings::Background;
+use consensus_bench_run::bottlenecks::Background;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 
 use crate::exact::RESULTS;
 

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use consensus_bench::suite::Suite;
-use consensus_bench_gate::gate::instructions::has_valgrind;
-use consensus_bench_gate::gate::{GateOptions, Programs, judge_built};
-use consensus_bench_gate::policy::Policy;
-use consensus_bench_gate::report::{Finding, FindingVerdict, Tier, VerdictEffect, without_passed};
-use consensus_bench_judge::seeds::judge_workload_counts;
-use consensus_bench_paired::counted_side::CountedSide;
-use consensus_bench_paired::workloads::survey;
+use consensus_bench_compare::counts::side::CountedSide;
+use consensus_bench_compare::policy::Policy;
+use consensus_bench_compare::seeds::judge_workload_counts;
+use consensus_bench_compare::timings::workloads::survey;
+use consensus_bench_compare::verdict::{Finding, FindingVerdict, Tier, VerdictEffect, without_passed};
+use consensus_bench_gate::instructions::has_valgrind;
+use consensus_bench_gate::{GateOptions, Programs, judge_built};
 use consensus_bench_run::workloads::{CodePath, Workload};
 use protocol_core::{ClusterSpec, Descriptor, LaunchError, Protocol, Replicas};
 use protocol_raft_rs::RaftRs;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use consensus_bench_load::load::LatencyPart;
+use consensus_bench_load::generator::LatencyPart;
 
 use super::declared::Form::{Bracket, CyclePercentile, Floor, Percentile, Share};
 use super::declared::Kind::{Outage, Recovery, Requests, Resource, Response, Service, Stage, Traffic};

@@ -2,7 +2,7 @@
 
 use consensus_bench_data::results::{ClusterConduct, ReplicaConduct, TimingUsed};
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_load::load::PhaseRecord;
+use consensus_bench_load::generator::PhaseRecord;
 use protocol_core::{Floors, MessageKind, Observation, ReplicaId, SimulationSpec, Timing};
 
 use super::has_counters;

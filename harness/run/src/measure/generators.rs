@@ -3,7 +3,7 @@
 
 use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{Better, Metric};
-use consensus_bench_load::load::OutsideStalls;
+use consensus_bench_load::generator::OutsideStalls;
 use hdrhistogram::Histogram;
 
 use super::{quantile_of_blocks, ratio_of_blocks};

@@ -2,7 +2,7 @@
 
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::Metric;
-use consensus_bench_load::load::{LatencyPart, OutsideStalls, PhaseRecord, Recorder};
+use consensus_bench_load::generator::{LatencyPart, OutsideStalls, PhaseRecord, Recorder};
 use consensus_bench_stats::bootstrap_interval;
 use hdrhistogram::Histogram;
 

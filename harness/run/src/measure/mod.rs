@@ -48,8 +48,8 @@ pub use virtual_window::Latencies;
 use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{Interval, Metric};
+use consensus_bench_load::generator::{BlockCounts, IntervalRecord, PhaseRecord, Recorder};
 use consensus_bench_load::ledger::{Counts, Tally};
-use consensus_bench_load::load::{BlockCounts, IntervalRecord, PhaseRecord, Recorder};
 use consensus_bench_stats::bootstrap_interval;
 
 use crate::resources::HeapSpent;

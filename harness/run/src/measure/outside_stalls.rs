@@ -3,7 +3,7 @@
 
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::{Metric, left_out, may_leave_out};
-use consensus_bench_load::load::OutsideStalls;
+use consensus_bench_load::generator::OutsideStalls;
 use consensus_bench_load::machine::quota::Periods;
 use consensus_bench_load::quantity;
 use hdrhistogram::Histogram;
@@ -115,7 +115,7 @@ mod tests {
     fn window(response: Histogram<u64>, left_out: u64) -> OutsideStalls {
         #[derive(Serialize)]
         struct Window {
-            #[serde(with = "consensus_bench_load::load::encoded")]
+            #[serde(with = "consensus_bench_load::generator::encoded")]
             response: Histogram<u64>,
             left_out: u64,
         }

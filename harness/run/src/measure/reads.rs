@@ -2,7 +2,7 @@
 
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::Metric;
-use consensus_bench_load::load::PhaseRecord;
+use consensus_bench_load::generator::PhaseRecord;
 use hdrhistogram::Histogram;
 
 use super::quantile_of_blocks;

@@ -160,13 +160,13 @@ pub(crate) fn replica_starter(protocol: String) -> Arc<Start> {
 
 #[cfg(test)]
 mod tests {
-    use crate::findings;
+    use crate::bottlenecks;
     use protocol_live::CONNECTIONS;
 
     use super::*;
 
     #[test]
     fn findings_use_the_real_tunable_names() {
-        assert_eq!([findings::CONNECTIONS, findings::PROXY], [CONNECTIONS.name, PROXY.name]);
+        assert_eq!([bottlenecks::CONNECTIONS, bottlenecks::PROXY], [CONNECTIONS.name, PROXY.name]);
     }
 }

@@ -17,9 +17,9 @@ use super::{
     outcome_of,
 };
 use crate::place::is_program;
-use crate::run::RunError;
-use crate::run::virtual_time::meter::{Budget, Exceeded};
+use crate::runner::RunError;
 use crate::suite::Registration;
+use crate::virtual_time::meter::{Budget, Exceeded};
 
 /// The factor by which a cost per unit may rise when the size grows fourfold.
 pub const TOLERATED_FACTOR: f64 = 2.0;

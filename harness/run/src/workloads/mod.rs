@@ -24,17 +24,19 @@ use protocol_core::{LaunchError, Traffic};
 use serde::{Deserialize, Serialize};
 
 use self::script::{Check, Script};
+use crate::dispatch::panic_message;
 use crate::job::Job;
+use crate::job::Limits;
 use crate::place::is_server;
 use crate::reading::read_modes;
+use crate::real_time::block::require_safe;
 use crate::resources::ThreadHeapCounts;
-use crate::run::block::require_safe;
-use crate::run::job::panic_message;
-pub use crate::run::virtual_time::meter::METERED_FUNCTION;
-use crate::run::virtual_time::meter::{Budget, Exceeded, Spent, clock_ns, with_meter, within_budget};
-use crate::run::{Limits, RunError, StopReason, isolated};
+use crate::runner::RunError;
 use crate::settle::job_of;
 use crate::suite::Registration;
+pub use crate::virtual_time::meter::METERED_FUNCTION;
+use crate::virtual_time::meter::{Budget, Exceeded, Spent, clock_ns, with_meter, within_budget};
+use crate::{StopReason, isolated};
 pub use paths::{CodePath, FAILOVER, IDLE, OF_SETTINGS, PATHS, SMALL_WRITES};
 pub use row::protocol_of;
 

@@ -6,7 +6,7 @@ use consensus_bench_data::scenario::{Scenario, StorageConfig, Work};
 
 use super::{COUNTS, Check, CodePath, PLAIN_SEED, Workload, WorkloadOutcome};
 use crate::job::Job;
-use crate::run::RunError;
+use crate::runner::RunError;
 use crate::suite::Registration;
 
 const NO_SUCH_PATH: &str = "the protocol has no such path";

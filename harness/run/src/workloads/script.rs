@@ -13,10 +13,10 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::control::{live_leader, max_delivered};
 use crate::job::Job;
-use crate::run::RunError;
-use crate::run::virtual_time::churn::all_suspect;
-use crate::run::virtual_time::simulated::{NEVER, spec};
-use crate::run::virtual_time::{VirtualClients, meter};
+use crate::runner::RunError;
+use crate::virtual_time::churn::all_suspect;
+use crate::virtual_time::simulated::{NEVER, spec};
+use crate::virtual_time::{VirtualClients, meter};
 
 /// The jitter of every link in a varied run. Without it, the order in which a replica addresses its peers would decide
 /// every tie in the same way under all seeds.

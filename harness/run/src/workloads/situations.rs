@@ -7,7 +7,7 @@ use protocol_core::{Behaviour, Change, Descriptor, Fault, Members, ReplicaId};
 
 use super::script::{Played, Script, require};
 use crate::control::{live_leader, max_delivered};
-use crate::run::RunError;
+use crate::runner::RunError;
 
 pub(super) const STATE_BYTES: u64 = 2_000_000;
 const SMALL_STATE_BYTES: u64 = 100_000;

@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
-use consensus_bench_compare::{ExactValues, row_of};
+use consensus_bench_compare::verdict::FindingVerdict;
+use consensus_bench_compare::verdict::split_row;
+use consensus_bench_data::exact_values::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::results::Outcome;
-use consensus_bench_gate::gate::{Counts, counted_scenarios, reason_not_countable};
-use consensus_bench_gate::report::FindingVerdict;
-use consensus_bench_judge::report::split_row;
+use consensus_bench_gate::{Counts, counted_scenarios, reason_not_countable};
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations, unless_interrupted};
 use consensus_bench_process::output::{note, say};
@@ -17,7 +17,7 @@ use consensus_bench_store::{Store, StoreError};
 
 use super::super::failure::Failure;
 use super::super::step_line;
-use consensus_bench_gate::policy::workspace_policy;
+use consensus_bench_compare::policy::workspace_policy;
 
 /// The maximum number of violations printed for a row. The same violation may recur under every seed.
 const MAX_PRINTED_VIOLATIONS: usize = 3;
@@ -168,9 +168,9 @@ mod tests {
     use std::sync::Arc;
     use std::time::Instant;
 
-    use consensus_bench_gate::gate::count_rows;
-    use consensus_bench_gate::gate::policy::Policy;
-    use consensus_bench_run::run::stoppable;
+    use consensus_bench_compare::policy::Policy;
+    use consensus_bench_gate::count_rows;
+    use consensus_bench_run::stoppable;
 
     use super::toy::{Slip, WithSlip};
     use super::*;

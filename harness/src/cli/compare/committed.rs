@@ -1,19 +1,20 @@
 //! `compare exact RUN`: lists the differences between a run and the committed counts, and judges them by the policy.
 
-use consensus_bench_compare::view::screen;
-use consensus_bench_compare::{ExactChange, ExactComparison, compare_rows_exact, other_settings, row_of};
-use consensus_bench_data::exact_values::ExactValues;
-use consensus_bench_data::results::{Better, RowOfRun, ScenarioResult};
-use consensus_bench_data::scenario::{Scenarios, Work};
-use consensus_bench_gate::gate::count_named;
-use consensus_bench_gate::gate::output::OutputFormat;
-use consensus_bench_judge::committed::{ReferenceSource, UnitAndDirection, judge_values};
-use consensus_bench_judge::policy::{Policy, workspace_policy};
-use consensus_bench_judge::report::{
+use consensus_bench_compare::committed::{ReferenceSource, UnitAndDirection, judge_values};
+use consensus_bench_compare::policy::{Policy, workspace_policy};
+use consensus_bench_compare::rows::{ExactChange, ExactComparison, compare_rows_exact, other_settings};
+use consensus_bench_compare::verdict::{
     Objection, Report, Scope, SideDescription, Tier, TierReport, VerdictEffect, empty_report, worsening_of,
 };
+use consensus_bench_compare::view::format::OutputFormat;
+use consensus_bench_compare::view::screen;
+use consensus_bench_data::exact_values::ExactValues;
+use consensus_bench_data::exact_values::row_of;
+use consensus_bench_data::results::{Better, RowOfRun, ScenarioResult};
+use consensus_bench_data::scenario::{Scenarios, Work};
+use consensus_bench_gate::count_named;
 use consensus_bench_process::output::note;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::{NamedRuns, Store};

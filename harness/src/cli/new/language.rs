@@ -13,7 +13,7 @@ use super::{
     write_files,
 };
 
-const WORKFLOW: &str = include_str!("../../../new/program.yml");
+const WORKFLOW: &str = include_str!("../../../templates/program.yml");
 
 #[derive(Clone, Copy, ValueEnum)]
 pub(super) enum Language {
@@ -40,7 +40,7 @@ pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str
             if [MANIFEST, README].contains(&file) { text.replace("NAME", &name) } else { text.into() },
         )
     };
-    let others = [(README, include_str!("../../../new/program.md")), ("baselines/.gitkeep", "")];
+    let others = [(README, include_str!("../../../templates/program.md")), ("baselines/.gitkeep", "")];
     let mut files: Vec<(PathBuf, String)> = example.into_iter().chain(others).map(named).collect();
     let place = folder.strip_prefix(top).unwrap_or(Path::new("")).display().to_string();
     let [(gate, _), (comment, comment_text)] = WORKFLOWS;

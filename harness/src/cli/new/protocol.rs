@@ -126,7 +126,7 @@ impl Template {
         match self {
             Template::StateMachine => protocol_core::EXAMPLE,
             // The harness must not link the host, which replaces functions of the C library.
-            Template::Tokio => include_str!("../../../new/on_tokio.rs"),
+            Template::Tokio => include_str!("../../../templates/on_tokio.rs"),
         }
     }
 

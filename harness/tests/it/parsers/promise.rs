@@ -10,12 +10,13 @@ use std::fmt::{Debug, Display};
 use std::path::Path;
 
 use consensus_bench::scenario;
-use consensus_bench_compare::{ExactValues, compare_exact};
+use consensus_bench_compare::policy::Policy;
+use consensus_bench_compare::rows::compare_exact;
+use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::{files, topology};
 use consensus_bench_exchange::import;
 use consensus_bench_exchange::import::{Imported, Options};
-use consensus_bench_gate::gate::policy::Policy;
 use consensus_bench_gate::noise::Noise;
 use consensus_bench_run::safety::transactions::IsolationLevel;
 use serde::Serialize;

@@ -7,7 +7,7 @@ use consensus_bench_data::results::{
     Advice, Bottleneck, Confidence, Outcome, Recommendation, Resource, ScenarioResult, Severity, Status,
     Symptom, Withheld,
 };
-use consensus_bench_run::findings::{
+use consensus_bench_run::bottlenecks::{
     Background, DISK_RULES, Finding, GENERATOR_LIMITED, LONG_LIFE, UNBATCHED, explains_disturbance, findings,
 };
 use protocol_core::Descriptor;

@@ -9,7 +9,7 @@ use consensus_bench_data::results::{
     Advice, Change, Confidence, Evidence, Recommendation, Severity, Status, Withheld,
 };
 use consensus_bench_process::output::{own_file_flag, with_own_command};
-use consensus_bench_run::findings::CODE_RULES;
+use consensus_bench_run::bottlenecks::CODE_RULES;
 use consensus_bench_store::Store;
 
 use consensus_bench_profile::{

@@ -59,7 +59,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use consensus_bench_run::findings::{
+    use consensus_bench_run::bottlenecks::{
         CODE_RULES, DEPLOYMENT_RULES, DISK_RULES, LONG_LIFE, RULES, UNBATCHED,
     };
 

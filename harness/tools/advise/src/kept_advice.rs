@@ -8,7 +8,7 @@ use crate::measured::without_disturbed_verdict;
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Advice, Evidence, Recommendation, RunResults, ScenarioResult};
-use consensus_bench_run::findings::{Background, TopFunctions, background_key};
+use consensus_bench_run::bottlenecks::{Background, TopFunctions, background_key};
 use consensus_bench_stats::median;
 use consensus_bench_store::Store;
 

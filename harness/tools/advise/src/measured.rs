@@ -8,7 +8,7 @@ use consensus_bench_load::quantity;
 use protocol_core::{DriverOptions, StorageSpec};
 
 use consensus_bench_data::results::{Change, Effect, Evidence, Recommendation, Status};
-use consensus_bench_run::findings::{CONNECTIONS, PROXY, UNBATCHED};
+use consensus_bench_run::bottlenecks::{CONNECTIONS, PROXY, UNBATCHED};
 
 /// The name of the evidence that holds a function's share of the CPU time.
 pub const CPU_SHARE: &str = "share of the CPU time, with the libraries that it uses";

@@ -23,7 +23,7 @@ use consensus_bench_process::exit::{
     unless_interrupted,
 };
 use consensus_bench_process::output::{note, report_error, say, with_own_command};
-use consensus_bench_run::run::stoppable;
+use consensus_bench_run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::quantity;
 use protocol_core::{Descriptor, FaultModel, Settings, locked};

@@ -4,7 +4,7 @@ use std::array;
 use std::time::Duration;
 
 use consensus_bench_data::scenario::all_links;
-use consensus_bench_run::run::bears_faults;
+use consensus_bench_run::bears_faults;
 use protocol_core::{Behaviour, Descriptor, Fault, Protocol, ReplicaId, Settings};
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};

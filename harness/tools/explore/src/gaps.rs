@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use consensus_bench_run::place::is_program;
-use consensus_bench_run::run::{bears_faults, simulate};
+use consensus_bench_run::{bears_faults, simulate};
 use protocol_core::simulation::{Step, Witness};
 use protocol_core::{Family, Operation, Order, Protocol, Settings, SimulationSpec, Time};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::resources::thread_live_bytes;
 use consensus_bench_run::place::is_program;
-use consensus_bench_run::run::simulate;
+use consensus_bench_run::simulate;
 use consensus_bench_table::quantity;
 use protocol_core::{
     CommandId, Operation, Order, Protocol, Role, Settings, SimulationSpec, StorageSpec, Tunable,

@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use consensus_bench_run::run::StopReason;
+use consensus_bench_run::StopReason;
 use protocol_core::LaunchError;
 pub(super) use protocol_core::panics::take_latest;
 use protocol_core::panics::{set_quiet, watch};

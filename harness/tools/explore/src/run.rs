@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_run::control::{RunState, update_run_states};
-use consensus_bench_run::run::{isolated, simulate};
 use consensus_bench_run::safety::Registers;
+use consensus_bench_run::{isolated, simulate};
 use protocol_core::simulation::Trace;
 use protocol_core::{
     Action, CommandId, DiskFault, Fault, FaultError, IdSet, Members, Mix, Observation, Operation, Order,

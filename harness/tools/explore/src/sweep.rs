@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_process::output::report_error;
 use consensus_bench_run::place::is_program;
-use consensus_bench_run::run::{stoppable, time_limit};
+use consensus_bench_run::{stoppable, time_limit};
 use protocol_core::{Protocol, Settings, check_size, locked};
 use serde::{Deserialize, Serialize};
 

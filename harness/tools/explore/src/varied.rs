@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_run::run::bears_faults;
+use consensus_bench_run::bears_faults;
 use protocol_core::{
     Descriptor, Fault, Operation, Order, Protocol, Role, Settings, Situation, StorageSpec, Tunable,
 };

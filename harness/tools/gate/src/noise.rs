@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 pub(crate) use self::error_rates::RecordedSides;
-use crate::policy::PairedPolicy;
+use consensus_bench_compare::policy::PairedPolicy;
 
 /// The file's name in the folder of a machine's baselines.
 pub(crate) const NOISE_FILE: &str = "noise.json";
@@ -154,7 +154,7 @@ impl Noise {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::Policy;
+    use consensus_bench_compare::policy::Policy;
 
     #[test]
     fn noise_counts_only_for_the_rules_that_it_was_measured_with() {

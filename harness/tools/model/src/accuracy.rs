@@ -20,8 +20,10 @@ use consensus_bench_load::reference::{
     SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK, growing_work_ns,
 };
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::{Limits, RunError, complete, stoppable};
+use consensus_bench_run::job::Limits;
+use consensus_bench_run::runner::{RunError, complete};
 use consensus_bench_run::settle::job_of;
+use consensus_bench_run::stoppable;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_run::workloads::growth::{Growth, TOLERATED_FACTOR};
 use consensus_bench_run::workloads::{CodePath, protocol_of};

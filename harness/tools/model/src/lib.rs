@@ -8,6 +8,6 @@ pub mod calibration;
 pub mod command;
 pub mod doubling;
 pub mod expectation;
-pub mod model;
+pub mod fitted;
 pub mod quorum_choice;
 pub mod validate;

@@ -15,18 +15,18 @@ use crate::{
     growing, is_simulated, profile_benchmark, profile_text, run_load, take_profile,
 };
 use clap::{Args, Subcommand};
+use consensus_bench_compare::benchmark::split_row;
+use consensus_bench_compare::policy::with_all_paths;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::scenario::{Place, Scenario, Scenarios, Work};
-use consensus_bench_judge::benchmark::split_row;
-use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::{Steps, Verbosity};
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say, with_own_command};
 use consensus_bench_run::job::Job;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::place::{is_program, is_server};
-use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::resize::with_sweep_size;
 use consensus_bench_run::subject::single_load_refusal;

@@ -1,6 +1,6 @@
 //! Recognises the functions that a change edits. Where they are known, every other function is a helper, and counts for its caller.
 
-use consensus_bench_judge::EditedFile;
+use consensus_bench_compare::edits::EditedFile;
 
 use crate::attribution::package_name;
 use crate::{Frame, Origin, short_name};

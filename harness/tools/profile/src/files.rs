@@ -4,7 +4,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::{FileError, write_atomically};
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_store::Store;
 use flate2::Compression;
 use flate2::read::GzEncoder;

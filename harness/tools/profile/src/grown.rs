@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use consensus_bench_judge::{EditedFile, Explanation};
+use consensus_bench_compare::edits::EditedFile;
+use consensus_bench_compare::verdict::Explanation;
 use serde::{Deserialize, Serialize};
 
 use crate::edited::{has_function, without_type};
@@ -277,7 +278,7 @@ mod tests {
         let base = within(&[("Log::append (raft)", 300), ("term (raft)", 20)]);
         let head = within(&[("Log::append (raft)", 500), ("term (raft)", 300)]);
         let functions =
-            vec![consensus_bench_judge::EditedFunction { name: "Log::append".into(), lines: None }];
+            vec![consensus_bench_compare::edits::EditedFunction { name: "Log::append".into(), lines: None }];
         let [path, package, in_package, before] = Default::default();
         let edits = [EditedFile { path, package, in_package, before, functions }];
         let named =

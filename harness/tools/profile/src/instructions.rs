@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 
 use backtrace::SymbolName;
 use consensus_bench_callgrind::{Executed, Inlined, ProgramLines};
-use consensus_bench_judge::{CountedRuns, Division, EditedFile, Explanation, Pairing};
+use consensus_bench_compare::edits::EditedFile;
+use consensus_bench_compare::observer::{CountedRuns, Division};
+use consensus_bench_compare::pairing::Pairing;
+use consensus_bench_compare::sides::{BASE, HEAD, run_concurrently};
+use consensus_bench_compare::verdict::Explanation;
 use consensus_bench_load::quantity::count;
-use consensus_bench_paired::{BASE, HEAD, run_concurrently};
 
 use crate::attribution::package_name;
 use crate::edited::{files_of, is_edited, without_type};
@@ -200,7 +203,7 @@ fn name_causes(functions: &[Function], [before, after]: &[Vec<f64>; 2], change: 
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_judge::EditedFunction;
+    use consensus_bench_compare::edits::EditedFunction;
 
     use super::*;
     use crate::owners::tests::stack;

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_paired::SideSetup;
-use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
-use consensus_bench_paired::workloads::SURVEY_TIMEOUT;
+use consensus_bench_compare::request::{ChildRequest, WorkloadsRequest};
+use consensus_bench_compare::sides::SideSetup;
+use consensus_bench_compare::timings::workloads::SURVEY_TIMEOUT;
 use consensus_bench_process::child::ask;
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::suite::Registration;

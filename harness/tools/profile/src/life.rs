@@ -1,9 +1,11 @@
 //! Runs a long life for a parent process, and samples the slices that the parent asks for.
 
-use consensus_bench_paired::fresh_life::LifeResponse;
-use consensus_bench_paired::request::LifeRequest;
+use consensus_bench_compare::request::LifeRequest;
+use consensus_bench_compare::timings::fresh_life::LifeResponse;
+use consensus_bench_run::isolated;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::life::simulated_life;
-use consensus_bench_run::run::{Limits, RunError, isolated};
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
 

@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_data::scenario::{Phase, PhaseKind};
+use consensus_bench_load::generator::{PhaseRecord, SpanTotals};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{PhaseRecord, SpanTotals};
 use consensus_bench_load::load_kind::LoadKind;
-use consensus_bench_run::block::{
-    BlockShape, OpenLoad, ROUND_LIMIT, check_tracker, measure_closed, require_safe,
-};
+use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, measure_closed, require_safe};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::measure::{disturbances, phase_metrics};
-use consensus_bench_run::run::{ClosedStage, RunError, Stage};
+use consensus_bench_run::runner::RunError;
+use consensus_bench_run::{ClosedStage, Stage};
+use consensus_bench_run::{OpenLoad, check_tracker};
 use consensus_bench_stats::bootstrap_interval;
 use protocol_core::{Counters, patient};
 
@@ -294,7 +294,7 @@ impl StopCondition {
 
 /// Returns the CPU time in nanoseconds and the commits of each interval.
 fn cpu_and_commits(phase: &PhaseRecord) -> Vec<(Option<u64>, u64)> {
-    let part = |interval: &consensus_bench_load::load::IntervalRecord| {
+    let part = |interval: &consensus_bench_load::generator::IntervalRecord| {
         (interval.cpu.map(|cpu| cpu.process_ns), interval.counts().arrived)
     };
     phase.intervals.iter().map(part).collect()

@@ -15,17 +15,15 @@ use super::Frame;
 const STANDARD_CRATES: [&str; 3] = ["alloc", "core", "std"];
 
 /// The packages whose folder has a different name, by the end of the folder's path.
-const PACKAGES_BY_FOLDER: [(&str, &str); 33] = [
+const PACKAGES_BY_FOLDER: [(&str, &str); 30] = [
     ("/harness", "consensus-bench"),
     ("/harness/callgrind", "consensus-bench-callgrind"),
     ("/harness/command", "consensus-bench-command"),
     ("/harness/data", "consensus-bench-data"),
     ("/harness/features", "consensus-bench-features"),
-    ("/harness/judge", "consensus-bench-judge"),
     ("/harness/load", "consensus-bench-load"),
     ("/harness/mcp", "consensus-bench-mcp"),
     ("/harness/owned", "consensus-bench-owned"),
-    ("/harness/paired", "consensus-bench-paired"),
     ("/harness/process", "consensus-bench-process"),
     ("/harness/released", "consensus-bench-released"),
     ("/harness/run", "consensus-bench-run"),
@@ -33,8 +31,7 @@ const PACKAGES_BY_FOLDER: [(&str, &str); 33] = [
     ("/harness/store", "consensus-bench-store"),
     ("/harness/table", "consensus-bench-table"),
     ("/harness/tools/advise", "consensus-bench-advise"),
-    ("/harness/tools/baseline", "consensus-bench-baseline"),
-    ("/harness/tools/compare", "consensus-bench-compare"),
+    ("/harness/compare", "consensus-bench-compare"),
     ("/harness/tools/exchange", "consensus-bench-exchange"),
     ("/harness/tools/explore", "consensus-bench-explore"),
     ("/harness/tools/gate", "consensus-bench-gate"),
@@ -43,8 +40,8 @@ const PACKAGES_BY_FOLDER: [(&str, &str); 33] = [
     ("/harness/tools/profile", "consensus-bench-profile"),
     ("/harness/tools/report", "consensus-bench-report"),
     ("/benches", "consensus-bench-suite"),
-    ("/benches/bugs", "consensus-bench-bugs"),
-    ("/benches/comparison", "consensus-bench-comparison"),
+    ("/ci/studies/bugs", "consensus-bench-bugs"),
+    ("/ci/studies/comparison", "consensus-bench-comparison"),
     ("/benches/extra", "consensus-bench-extra"),
     ("/benches/instructions", "consensus-bench-instructions"),
     ("/benches/protocols", "consensus-bench-protocols"),
@@ -220,7 +217,7 @@ mod tests {
                 "src/wire.rs",
             ),
             ("/w/harness/src/cli.rs", "consensus-bench", "src/cli.rs"),
-            ("/w/harness/load/src/load/pacer.rs", "consensus-bench-load", "src/load/pacer.rs"),
+            ("/w/harness/load/src/generator/pacer.rs", "consensus-bench-load", "src/generator/pacer.rs"),
             ("/w/benches/src/bin/consensus-bench.rs", "consensus-bench-suite", "src/bin/consensus-bench.rs"),
             (
                 "/w/target/release/build/raft-proto-89ab/out/protos/eraftpb.rs",

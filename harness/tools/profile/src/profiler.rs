@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use consensus_bench_callgrind::Executed;
-use consensus_bench_judge::{CountedRuns, Division, Explanation, Pairing, Profiler, Regression};
-use consensus_bench_paired::{HEAD, SideSetup};
+use consensus_bench_compare::observer::{CountedRuns, Division, Profiler, Regression};
+use consensus_bench_compare::pairing::Pairing;
+use consensus_bench_compare::sides::{HEAD, SideSetup};
+use consensus_bench_compare::verdict::Explanation;
 use consensus_bench_run::workloads::Workload;
 
 use crate::{instructions, library_share, regression, unmeasured};

@@ -5,18 +5,21 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_compare::observer::Regression;
+use consensus_bench_compare::pairing::Pairing;
+use consensus_bench_compare::request::{BlockLoad, ChildRequest, RowBlock};
+use consensus_bench_compare::sides::{BASE, HEAD, SideSetup};
+use consensus_bench_compare::timings::fresh_life::request_life;
+use consensus_bench_compare::timings::{
+    BlockQuantity, ComparisonLoad, PairedComparison, PairedResult, ROW_BLOCK_TIMEOUT,
+};
+use consensus_bench_compare::verdict::Explanation;
 use consensus_bench_data::scenario::Lifespan;
-use consensus_bench_judge::{Explanation, Pairing, Regression};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::quantity::{count, in_unit};
-use consensus_bench_paired::fresh_life::request_life;
-use consensus_bench_paired::request::{BlockLoad, ChildRequest, RowBlock};
-use consensus_bench_paired::{
-    BASE, BlockQuantity, ComparisonLoad, HEAD, PairedComparison, PairedResult, ROW_BLOCK_TIMEOUT, SideSetup,
-};
 use consensus_bench_process::child::ask;
 use consensus_bench_run::life::{Life, Pause};
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::Suite;
 
 use crate::culprits::inclusive_samples;

@@ -236,7 +236,7 @@ mod tests {
             ("/w/protocols/protocol-pbft/src/agreement.rs", WorkCategory::ProtocolLogic),
             ("/w/protocols/protocol-mine/src/lib.rs", WorkCategory::ProtocolLogic),
             ("/w/somebodys-raft/src/lib.rs", WorkCategory::ProtocolLogic),
-            ("/w/harness/load/src/load/tracker.rs", WorkCategory::Harness),
+            ("/w/harness/load/src/generator/tracker.rs", WorkCategory::Harness),
             ("/w/harness/load/src/resources/allocator.rs", WorkCategory::Allocation),
             ("/w/benches/src/lib.rs", WorkCategory::Harness),
             ("/c/registry/src/i/omnipaxos_macros-0.1.0/src/lib.rs", WorkCategory::ProtocolLogic),

@@ -5,11 +5,11 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_load::generator::burn_ns;
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::burn_ns;
+use consensus_bench_run::ClosedStage;
 use consensus_bench_run::block::{BlockShape, measure_closed, require_safe};
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::ClosedStage;
 use consensus_bench_stats::bootstrap_interval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -285,7 +285,7 @@ fn shorten_name(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_load::load::SpanTotals;
+    use consensus_bench_load::generator::SpanTotals;
 
     use super::super::{
         EditablePackages, Frame, LocatableSamples, MeasuredLoad, ProfiledLoad, ProfiledWorkload, RuntimeUse,

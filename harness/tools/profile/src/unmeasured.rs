@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use consensus_bench_callgrind::{Executed, Inlined, ProgramLines};
-use consensus_bench_judge::EditedFile;
+use consensus_bench_compare::edits::EditedFile;
 
 use crate::attribution::package_name;
 use crate::authors::is_benchmark_package;
@@ -67,7 +67,7 @@ fn describe<'a>(edits: &[EditedFile], ran: impl Iterator<Item = &'a Inlined>) ->
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_judge::EditedFunction;
+    use consensus_bench_compare::edits::EditedFunction;
 
     use super::*;
 

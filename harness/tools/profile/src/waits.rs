@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_load::load::{LatencyPart, SpanTotals};
+use consensus_bench_load::generator::{LatencyPart, SpanTotals};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use consensus_bench_compare::pairing::Pairing;
+use consensus_bench_compare::request::{ChildRequest, WorkloadsRequest};
+use consensus_bench_compare::sides::{BASE, HEAD, SideSetup, run_concurrently};
+use consensus_bench_compare::timings::workloads::SURVEY_TIMEOUT;
+use consensus_bench_compare::verdict::Explanation;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_judge::{Explanation, Pairing};
 use consensus_bench_load::quantity::{count, in_unit};
-use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
-use consensus_bench_paired::workloads::SURVEY_TIMEOUT;
-use consensus_bench_paired::{BASE, HEAD, SideSetup, run_concurrently};
 use consensus_bench_process::child::ask;
 use consensus_bench_process::output::note;
 use consensus_bench_run::resources::keep_free_pages;

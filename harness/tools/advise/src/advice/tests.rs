@@ -8,7 +8,7 @@ use consensus_bench_data::results::{
     RunResults, Severity, TimingUsed,
 };
 use consensus_bench_data::scenario::{ExactPlan, Scenarios, TimingConfig, Work};
-use consensus_bench_run::findings::{Facts, NOT_SERVED, by_arithmetic};
+use consensus_bench_run::bottlenecks::{Facts, NOT_SERVED, by_arithmetic};
 
 pub(crate) fn metric(name: &str, value: f64) -> Metric {
     Metric::measured(&Key::parse(name), value, None, 1)

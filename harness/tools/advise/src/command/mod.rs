@@ -6,7 +6,7 @@ pub mod tune;
 use consensus_bench_command::exit_codes;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_process::exit::{EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 
 use crate::trial::{TargetError, TrialError};
 use crate::tune::TuneError;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::measured::enter_trial;
+use consensus_bench_compare::shift::MIN_PAIRS;
 use consensus_bench_data::results::{Cell, Change, Recommendation, ScenarioResult, Status};
 use consensus_bench_data::scenario::{ExactPlan, Work};
 use consensus_bench_load::load_kind::LoadKind;
-use consensus_bench_paired::MIN_PAIRS;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
 

@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_compare::timings::{WARM_UP_SHARE, open_loop};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Metric;
-use consensus_bench_paired::{WARM_UP_SHARE, open_loop};
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, require_safe};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::measure::disturbances;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 
 use super::Sample;
 

@@ -3,12 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_compare::shift::{FindingVerdict, LogShift, MIN_PAIRS};
+use consensus_bench_compare::sides::{BASE, HEAD};
+use consensus_bench_compare::timings::{BlockQuantity, Readings, SamplingPlan, SamplingPolicy, decide_fresh};
 use consensus_bench_data::metric;
 use consensus_bench_data::results::Effect;
-use consensus_bench_paired::{
-    BASE, BlockQuantity, FindingVerdict, HEAD, LogShift, MIN_PAIRS, Readings, SamplingPlan, SamplingPolicy,
-    decide_fresh,
-};
 use consensus_bench_stats::median;
 
 use super::reasons::count_alike;

@@ -35,7 +35,7 @@ use std::time::Duration;
 use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_owned::Temporary;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use protocol_core::{LaunchError, Order, SimulationSpec, Timing};
 use thiserror::Error;
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use consensus_bench_compare::timings::WARM_UP_SHARE;
 use consensus_bench_data::scenario::{Hooks, Phase, PhaseKind, Scenario, Sweep, Work};
-use consensus_bench_paired::WARM_UP_SHARE;
 use consensus_bench_run::duration::Estimator;
 use consensus_bench_run::job::Job;
 

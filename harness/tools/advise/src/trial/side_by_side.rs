@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::measured::MedianShift;
+use consensus_bench_compare::sides::{BASE, HEAD};
 use consensus_bench_data::results::{Better, Effect};
-use consensus_bench_paired::{BASE, HEAD, order};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::is_server;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
+use consensus_bench_stats::order;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

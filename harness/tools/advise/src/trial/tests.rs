@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use consensus_bench_data::scenario::{ExactPlan, FaultPlan, Phase, PhaseKind, Work};
-use consensus_bench_run::run::Limits;
+use consensus_bench_run::job::Limits;
 use protocol_core::{Descriptor, Family, Protocol, Tunable};
 
 use super::*;

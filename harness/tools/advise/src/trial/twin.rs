@@ -3,7 +3,7 @@
 
 use consensus_bench_data::scenario::{ExactPlan, Scenario, Work};
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_stats::Spread;
 use protocol_core::{SharedCores, SimulationSpec};
 

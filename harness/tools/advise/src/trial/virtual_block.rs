@@ -2,7 +2,8 @@
 
 use consensus_bench_data::scenario::{ExactPlan, Work};
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop, simulation_spec};
+use consensus_bench_run::runner::RunError;
+use consensus_bench_run::{VirtualCluster, VirtualOpenLoop, simulation_spec};
 use protocol_core::{Costs, SimulationSpec};
 
 use super::{LoadKind, Sample, Trial};
@@ -10,7 +11,7 @@ use consensus_bench_model::calibration::{CostModel, FittedCell, WorkCosts};
 
 /// Measures one block.
 pub(super) fn measure(trial: &Trial, job: &Job, seed: u64) -> Result<Sample, RunError> {
-    consensus_bench_run::run::isolated(&*job.protocol, || measure_on_this_thread(trial, job, seed))
+    consensus_bench_run::isolated(&*job.protocol, || measure_on_this_thread(trial, job, seed))
 }
 
 fn measure_on_this_thread(trial: &Trial, job: &Job, seed: u64) -> Result<Sample, RunError> {

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Formatter};
 
-use consensus_bench_run::run::LiveInterval;
+use consensus_bench_run::LiveInterval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

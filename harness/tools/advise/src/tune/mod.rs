@@ -1,7 +1,7 @@
 //! The tuner, which finds settings that meet a goal better than the current ones, and confirms the gain.
 //!
 //! It searches in the simulator with this machine's costs, as
-//! [`by_simulation`](consensus_bench_model::model::by_simulation) does for predictions, because a simulated trial is
+//! [`by_simulation`](consensus_bench_model::fitted::by_simulation) does for predictions, because a simulated trial is
 //! exact and takes milliseconds. It then drops the changes that make no difference, and runs the few best candidates
 //! side by side with the current settings, on the scenario's own clock.
 //!

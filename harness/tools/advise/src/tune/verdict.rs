@@ -8,7 +8,7 @@ use std::time::Duration;
 use consensus_bench_data::scenario::Work;
 use consensus_bench_load::ledger::MIN_SUCCESS_FOR_P99;
 use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_USAGE};
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_table::quantity::{count, in_unit, share};
 use serde::Serialize;
 

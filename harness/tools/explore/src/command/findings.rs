@@ -10,8 +10,8 @@ use consensus_bench_process::exit::{
     EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, record_violation, unless_interrupted,
 };
 use consensus_bench_process::output::{note, report_error, say, with_own_command};
-use consensus_bench_run::run::{stoppable, uninterrupted};
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::{stoppable, uninterrupted};
 use consensus_bench_table::quantity::counted;
 use serde::Serialize;
 

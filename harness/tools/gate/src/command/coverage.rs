@@ -11,8 +11,8 @@ use consensus_bench_process::named_manifests;
 use consensus_bench_process::output::{note, say};
 use consensus_bench_run::suite::Suite;
 
-use crate::gate::measure_coverage;
-use crate::policy::workspace_policy;
+use crate::measure_coverage;
+use consensus_bench_compare::policy::workspace_policy;
 
 /// The arguments of `coverage`.
 #[derive(Args)]

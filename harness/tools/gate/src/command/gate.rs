@@ -4,20 +4,21 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::gate::output::{OutputFormat, render, write};
-use crate::gate::report::{Demands, Objection, Report, Tier};
-use crate::gate::{
-    Choice, Ended, GateError, GateOptions, Programs, as_typed, compare_programs, compare_protocols,
-    hang_report, run_gate_as_head,
+use crate::{
+    Choice, Ended, GateError, GateOptions, Programs, compare_programs, compare_protocols, hang_report,
+    run_gate_as_head,
 };
 use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
+use consensus_bench_compare::benchmark::{COMMIT, split_row};
+use consensus_bench_compare::verdict::{Demands, Objection, Report, Tier};
 use consensus_bench_compare::view;
+use consensus_bench_compare::view::format::{OutputFormat, render, write};
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::machine;
 use consensus_bench_data::scenario::{
     self, Scenario, ScenarioError, Scenarios, StorageConfig, TransportKind,
 };
-use consensus_bench_judge::benchmark::{COMMIT, split_row};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{StepLine, Steps};
 use consensus_bench_owned::{Proof, remove};
@@ -26,10 +27,10 @@ use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_store::{Store, git_commit};
 use consensus_bench_table::distinct;
 
-use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{help, step_line, store, values};
+use consensus_bench_compare::policy::{Shard, workspace_policy};
 use consensus_bench_explore::with_watchdog;
 use consensus_bench_process::exit::record_violation;
 use consensus_bench_profile::stack_of_thread;

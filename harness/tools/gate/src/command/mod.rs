@@ -6,14 +6,12 @@ pub mod gate;
 pub mod prove;
 
 use consensus_bench_command::exit_codes;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, exit_code_of_file};
+use consensus_bench_process::exit::{EXIT_BASELINE, exit_code_of_file};
 
-use crate::gate::output::OutputError;
-use crate::gate::{CoverageError, GateError, ProveError};
 use crate::noise::NoiseError;
+use crate::{CoverageError, GateError, ProveError};
 
 exit_codes! {
-    OutputError { _ => EXIT_TOOL }
     GateError { error => GateError::exit_code(error) }
     CoverageError { error => CoverageError::exit_code(error) }
     ProveError { error => ProveError::exit_code(error) }

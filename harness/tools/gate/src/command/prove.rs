@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use crate::gate::PROOF_STEPS;
-use crate::gate::output::{ProofFormat, render_proof, write_proof};
-use crate::gate::{Patch, ProofVerdict, ProveOptions, SCHEDULES, prove};
+use crate::PROOF_STEPS;
+use crate::prove::text::{ProofFormat, render_proof, write_proof};
+use crate::{Patch, ProofVerdict, ProveOptions, SCHEDULES, prove};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_load::interrupt;
@@ -15,10 +15,10 @@ use consensus_bench_process::output::{note, report_error, say};
 use consensus_bench_run::suite::Suite;
 
 use super::gate::{OutputFile, prepare_outputs};
-use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::store;
+use consensus_bench_compare::policy::workspace_policy;
 
 /// The arguments of `prove`.
 #[derive(Args)]

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_paired::{
-    BlockQuantity, FindingVerdict, Judgement, NamedBlocks, PairedResult, SamplingPlan, is_change, pairs_of,
-    replay, shift_of,
+use consensus_bench_compare::shift::{FindingVerdict, Judgement, is_change, shift_of};
+use consensus_bench_compare::timings::{
+    BlockQuantity, NamedBlocks, PairedResult, SamplingPlan, pairs_of, replay,
 };
 use consensus_bench_stats::median;
 use rand::{Rng, SeedableRng};
@@ -86,7 +86,7 @@ impl RecordedSides<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use consensus_bench_paired::{BLOCK_VERSION, Block, SamplingPolicy};
+    use consensus_bench_compare::timings::{BLOCK_VERSION, Block, SamplingPolicy};
 
     fn rounds(count: usize, spread: f64) -> Vec<NamedBlocks> {
         let mut random = ChaCha8Rng::seed_from_u64(11);

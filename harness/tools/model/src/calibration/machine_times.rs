@@ -9,9 +9,9 @@ use bytes::Bytes;
 use consensus_bench_data::machine::{ThreadOwner, keep_to_cores_of};
 use consensus_bench_data::scenario::Arrivals;
 use consensus_bench_load::command_maker::CommandMaker;
-use consensus_bench_load::load::{ArrivalSchedule, Pacer};
+use consensus_bench_load::generator::{ArrivalSchedule, Pacer};
 use consensus_bench_owned::Temporary;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_stats::Spread;
 use protocol_core::{
     Command, CommandId, LinkSpec, Message, Network, NetworkSpec, ReplicaId, Wal, Wire, WireError,

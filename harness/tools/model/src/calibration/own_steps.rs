@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use consensus_bench_run::block::{TimedCluster, TimedLoop};
 use consensus_bench_run::place::is_program;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::Registration;
+use consensus_bench_run::{TimedCluster, TimedLoop};
 use protocol_core::{Order, Settings, SimulationSpec};
 
 use super::{FittedCell, WorkCosts, fit, within};

@@ -8,9 +8,10 @@ use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_data::metric;
 use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
-use consensus_bench_run::run::{ClosedStage, RunError, VirtualCluster};
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Microbenchmark, Primitive, Registration};
+use consensus_bench_run::{ClosedStage, VirtualCluster};
 use consensus_bench_stats::median;
 use protocol_core::{LaunchError, Observation, Settings, SharedCores, SimulationSpec};
 

@@ -9,7 +9,7 @@ pub mod validate;
 use consensus_bench_command::exit_codes;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_USAGE};
 
-use crate::model::{FitError, PredictError};
+use crate::fitted::{FitError, PredictError};
 use crate::quorum_choice::QuorumError;
 
 exit_codes! {

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::model::by_simulation::{self, Simulator, spec_at};
-use crate::model::cells::has_even_arrivals;
-use crate::model::quorum_latency::{Pattern, Sites};
-use crate::model::{
+use crate::fitted::by_simulation;
+use crate::fitted::by_simulation::{Simulator, spec_at};
+use crate::fitted::cells::has_even_arrivals;
+use crate::fitted::quorum_latency::{Pattern, Sites};
+use crate::fitted::{
     CommitCost, Model, ModelledLoad, Move, PlaceModel, PredictError, Prediction, Setting, Surroundings, file,
     predictions, text,
 };
@@ -22,7 +23,7 @@ use consensus_bench_data::scenario::Deployment;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say, with_own_command};
 use consensus_bench_run::reading::names_in_modes;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{Settings, SimulationSpec, check_size};
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! `consensus-bench quorums`: recommends read and write quorums.
 
-use crate::model::by_simulation::spec_at;
-use crate::model::quorum_latency::Sites;
+use crate::fitted::by_simulation::spec_at;
+use crate::fitted::quorum_latency::Sites;
 use crate::quorum_choice::{
     Choice, MeasuredLatency, QuorumError, QuorumRanking, Wishes, at_replicas, rank, text, verify,
 };

@@ -113,7 +113,7 @@ fn double_duration(scenario: &mut Scenario) {
 #[cfg(test)]
 mod tests {
     use consensus_bench_data::scenario::{ExactPlan, KneeSearch, Scenarios, Sweep, disk_faults};
-    use consensus_bench_run::run::Limits;
+    use consensus_bench_run::job::Limits;
     use consensus_bench_run::settle::job_of;
     use consensus_bench_run::suite::Suite;
 

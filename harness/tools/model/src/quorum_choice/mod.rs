@@ -16,9 +16,9 @@ use thiserror::Error;
 pub use text::text;
 pub use verify::{MeasuredLatency, verify};
 
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 
-use crate::model::quorum_latency::{CommandKind, Pattern, Sites, quantile_of};
+use crate::fitted::quorum_latency::{CommandKind, Pattern, Sites, quantile_of};
 
 /// The user's requirements for the quorums.
 #[derive(Clone, Copy, Debug, PartialEq)]

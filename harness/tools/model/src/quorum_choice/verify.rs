@@ -1,8 +1,9 @@
 //! Measures the read and write latencies of a pair of quorums in the simulator.
 
 use consensus_bench_load::command_maker::CommandMaker;
-use consensus_bench_run::run::{RunError, simulate};
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::safety::{Claims, check};
+use consensus_bench_run::simulate;
 use protocol_core::{CommandId, IdSet, Operation, Protocol, Settings, SimulationSpec, Time};
 use serde::Serialize;
 

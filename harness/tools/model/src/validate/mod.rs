@@ -18,7 +18,7 @@ pub use text::text;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::place;
-use consensus_bench_run::run::RunError;
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::Registration;
 
 use crate::calibration::{Calibration, is_not_simulated};

@@ -12,7 +12,7 @@ use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
 use consensus_bench_run::place::is_server;
-use consensus_bench_run::run::{RunError, complete};
+use consensus_bench_run::runner::{RunError, complete};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats::Spread;

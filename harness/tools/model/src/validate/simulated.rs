@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use consensus_bench_data::scenario::{Arrivals, StorageConfig};
 use consensus_bench_load::load_kind::LoadKind;
-use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop};
+use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::Registration;
+use consensus_bench_run::{VirtualCluster, VirtualOpenLoop};
 use consensus_bench_stats::{Spread, median};
 use protocol_core::{Settings, SharedCores, SimulationSpec};
 

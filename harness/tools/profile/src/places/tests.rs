@@ -64,7 +64,7 @@ fn helper_libraries_count_towards_their_caller() {
             stack(&[], 5),
             Stack {
                 thread: "load".into(),
-                frames: vec![frame("pace", "/w/harness/load/src/load/pacer.rs")],
+                frames: vec![frame("pace", "/w/harness/load/src/generator/pacer.rs")],
                 samples: 15,
             },
         ],
@@ -291,7 +291,7 @@ fn cost_spread_over_callees_is_attributed_to_their_caller() {
 
 #[test]
 fn client_code_is_not_attributed_to_the_author() {
-    let tracker = ("answer", "/w/harness/load/src/load/tracker.rs");
+    let tracker = ("answer", "/w/harness/load/src/generator/tracker.rs");
     let client = ("complete", "/w/protocols/consensus-bench-protocol/src/client/mod.rs");
     let found = places(vec![stack(&[tracker], 30), stack(&[client], 20), stack(&[], 50)], Vec::new());
     assert_eq!((found.all.unwrap().samples, named(&found, "step").alone.samples), (50, 50));

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_run::run::{LiveInterval, LiveStep};
+use consensus_bench_run::{LiveInterval, LiveStep};
 use protocol_core::{Role, Tunable};
 
 use super::course::{Cost, is_clearly_below};

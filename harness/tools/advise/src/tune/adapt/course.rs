@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use consensus_bench_run::run::{LiveRecord, LiveStep};
+use consensus_bench_run::{LiveRecord, LiveStep};
 use protocol_core::MessageKind;
 use serde::Serialize;
 

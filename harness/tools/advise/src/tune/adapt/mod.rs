@@ -10,7 +10,8 @@ use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario, StorageConfig, 
 use consensus_bench_load::interrupt;
 use consensus_bench_run::duration::Estimator;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::run::{LivePlan, LiveStep, RunError, live_real, live_virtual};
+use consensus_bench_run::runner::RunError;
+use consensus_bench_run::{LivePlan, LiveStep, live_real, live_virtual};
 use protocol_core::Tunable;
 use serde::Serialize;
 

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Formatter, Result};
 
-use consensus_bench_run::run::LiveStep;
+use consensus_bench_run::LiveStep;
 use consensus_bench_table::quantity::{NOTHING, count, in_unit};
 use consensus_bench_table::{Table, distinct, wrapped};
 

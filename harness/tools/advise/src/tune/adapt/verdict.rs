@@ -1,6 +1,6 @@
 //! Judges the runs of an adaptation against the latency target.
 
-use consensus_bench_run::run::{LiveInterval, LiveStep};
+use consensus_bench_run::{LiveInterval, LiveStep};
 use consensus_bench_stats::median;
 use consensus_bench_table::quantity::{count, in_unit};
 use serde::Serialize;
@@ -123,7 +123,7 @@ fn second_half(steps: &[LiveStep]) -> &[LiveStep] {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_run::run::LiveRecord;
+    use consensus_bench_run::LiveRecord;
 
     use super::super::course::Cost;
     use super::*;

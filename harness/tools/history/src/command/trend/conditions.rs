@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_compare::same_scenario;
+use consensus_bench_compare::rows::same_scenario;
 
 use crate::{EntryId, History, MetricSeries, Trend};
 

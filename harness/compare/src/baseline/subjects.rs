@@ -1,0 +1,409 @@
+//! Turns stored rows and wanted benchmarks into the pairings of a comparison.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::benchmark::blocks::why_not_judged;
+use crate::benchmark::{Benchmark, is_standard, without_read_mode};
+use crate::edits::KnownChange;
+use crate::pairing::{Host, Pairing};
+use crate::rows::{Comparison, RanRow, common_rows, describe_changes, name_of};
+use crate::sides::{BASE, HEAD, SideSetup};
+use consensus_bench_data::metric;
+use consensus_bench_data::results::{Features, RowOfRun, RunResults, ScenarioResult};
+use consensus_bench_data::scenario::{Scenario, Work};
+use consensus_bench_data::summary::{OUTAGE, is_durable};
+use consensus_bench_run::place::are_servers;
+use consensus_bench_run::reading::read_modes;
+use consensus_bench_run::workloads::Workload;
+use consensus_bench_store::{ProgramError, features_of};
+use protocol_core::Family;
+
+use super::options::{RerunOptions, Wanted};
+use super::origins::are_built_alike;
+use super::outcome::not_run;
+use super::programs::{PreparedPrograms, lack_of_room};
+use super::sides::{RecordedSide, current_program};
+use super::unbuilt::SourceChange;
+
+/// Both sides would run the current build of a replica program.
+const PIPED_REASON: &str =
+    "baselines do not store replica programs; use `gate --base`, or compare two manifests";
+
+/// The pairings so far, and what could not be paired.
+pub(crate) struct Subjects<'a> {
+    sides: [RecordedSide<'a>; 2],
+    options: &'a RerunOptions<'a>,
+    /// The benchmarks of every comparison.
+    listed: Vec<Benchmark>,
+    programs: PreparedPrograms<'a>,
+    /// The changes so far, by the base's commit.
+    changes: BTreeMap<String, KnownChange>,
+    own_features: OnceCell<Option<Features>>,
+    pub(crate) pairings: Vec<Pairing>,
+    /// The name of the stored row that each pairing judges, if it judges one.
+    pub(crate) stored_names: Vec<Option<String>>,
+    pub(crate) not_run: Vec<RanRow>,
+    /// The protocols of which a side has no row, each with the name of that side.
+    pub(crate) lacking: Vec<(&'a str, String)>,
+    pub(crate) lacks_program: bool,
+    /// The cause and the remedy, if the disk had no room for a program.
+    pub(crate) no_room: Option<String>,
+    pub(crate) notes: Vec<String>,
+}
+
+impl<'a> Subjects<'a> {
+    pub(crate) fn new(
+        sides: [RecordedSide<'a>; 2],
+        options: &'a RerunOptions<'a>,
+        listed: Vec<Benchmark>,
+    ) -> Self {
+        Subjects {
+            sides,
+            options,
+            listed,
+            programs: PreparedPrograms::new(options.store),
+            changes: BTreeMap::new(),
+            own_features: OnceCell::new(),
+            pairings: Vec::new(),
+            stored_names: Vec::new(),
+            not_run: Vec::new(),
+            lacking: Vec::new(),
+            lacks_program: false,
+            no_room: None,
+            notes: Vec::new(),
+        }
+    }
+
+    /// Adds the rows of a comparison. A benchmark of every comparison needs no row of its own in the base.
+    pub(crate) fn add_rows(&mut self, comparison: &mut Comparison, adds_listed: bool) {
+        let [base, head] = self.sides;
+        let compared: BTreeSet<&String> = comparison.rows.iter().map(|row| &row.name).collect();
+        let mut rows = common_rows(base.recorded, head.recorded);
+        rows.retain(|(name, ..)| compared.contains(name));
+        for of_head in head.recorded.rows().filter(|one| is_standard(&one.row.scenario)) {
+            let place = comparison.only_in_b.iter().position(|name| *name == name_of(of_head.row));
+            let of_base =
+                base.row_for(self.options.store, &of_head.row.protocol).filter(|_| !is_piped(of_head.row));
+            rows.extend(
+                place
+                    .zip(of_base)
+                    .map(|(place, of_base)| (comparison.only_in_b.remove(place), of_base, of_head)),
+            );
+        }
+        self.add_listed_scenarios(&mut comparison.only_in_b);
+        let mut of_scenario = BTreeMap::<_, BTreeSet<_>>::new();
+        for (_, _, RowOfRun { row, .. }) in &rows {
+            let media = of_scenario.entry((row.scenario.name.as_str(), row.protocol.as_str())).or_default();
+            media.insert((row.network_name(), row.scenario.storage.name()));
+        }
+        for (name, of_base, of_head) in &rows {
+            let is_ambiguous =
+                of_scenario[&(of_head.row.scenario.name.as_str(), of_head.row.protocol.as_str())].len() > 1;
+            self.add_row(name, [*of_base, *of_head], is_ambiguous);
+        }
+        // Fixed work is the headline of a protocol, and so stands for all its benchmarks.
+        let mut protocols = BTreeSet::new();
+        for (_, of_base, of_head) in rows.iter().filter(|_| adds_listed) {
+            let ScenarioResult { scenario, protocol, .. } = of_head.row;
+            let is_headline = matches!(scenario.work, Work::FixedWork(_))
+                && !is_standard(scenario)
+                && !is_durable(of_head.row);
+            if is_headline
+                && of_head.row.variant.is_empty()
+                && !is_piped(of_head.row)
+                && protocols.insert(protocol)
+                && let Ok(pairing) = self.pair_rows([*of_base, *of_head])
+            {
+                let mut pairing = pairing.with_listed(&self.listed);
+                pairing.benchmarks.retain(|one| !of_scenario.contains_key(&(one.name(), protocol.as_str())));
+                self.push(pairing, None);
+            }
+        }
+    }
+
+    /// Adds the scenarios that the policy lists, and of which only the head has a row. Removes them from `only_in_head`.
+    fn add_listed_scenarios(&mut self, only_in_head: &mut Vec<String>) {
+        let [base, head] = self.sides;
+        let mut added = BTreeSet::new();
+        for RowOfRun { row, .. } in
+            head.recorded.rows().filter(|one| one.row.is_own_virtual_work() && one.row.variant.is_empty())
+        {
+            let benchmarks: Vec<Benchmark> =
+                self.listed.iter().filter(|one| one.name() == row.scenario.name).cloned().collect();
+            let protocol = without_read_mode(&row.protocol);
+            let name = name_of(row);
+            if benchmarks.is_empty()
+                || !only_in_head.contains(&name)
+                || base.row_for(self.options.store, protocol).is_none()
+            {
+                continue;
+            }
+            only_in_head.retain(|other| *other != name);
+            if added.insert((&row.scenario.name, protocol)) {
+                let settings = row.settings.clone();
+                self.add_wanted(&Wanted {
+                    protocol: protocol.into(),
+                    settings,
+                    benchmarks: Some(benchmarks),
+                });
+            }
+        }
+    }
+
+    fn add_row(&mut self, name: &str, rows: [RowOfRun<'_>; 2], is_ambiguous: bool) {
+        let row = rows[HEAD].row;
+        let scenario = if is_standard(&row.scenario) { &row.scenario } else { &rows[BASE].row.scenario };
+        let is_timed = !scenario.work.is_virtual();
+        let benchmark = match why_not_judged(scenario).or(is_piped(row).then_some(PIPED_REASON)) {
+            Some(reason) => {
+                return self.not_run.extend(is_timed.then(|| not_run(name, reason.into(), false)));
+            }
+            None if is_standard(scenario) => Benchmark::of(scenario.clone()),
+            None if is_timed => Benchmark::Timed {
+                scenario: scenario.clone().into(),
+                stored: Some(rows[BASE].row.clone().into()),
+            },
+            // A study can't inject its slow-down into a workload.
+            None if row.is_own_virtual_work() && self.options.planted.is_none() => {
+                Benchmark::Workload(Workload::Scenario(row.scenario.clone().into()))
+            }
+            None => return,
+        };
+        // The verdicts of another row in virtual time come from its stored counts.
+        let judges_row = is_timed || is_standard(scenario);
+        match self.pair_rows(rows) {
+            Ok(pairing) if pairing.is_same && !judges_row => {}
+            Ok(mut pairing) => {
+                if rows[BASE].row.scenario.name != row.scenario.name {
+                    self.note_borrowed_settings(rows[BASE].row, &pairing);
+                }
+                pairing.name += &row.variant_after("/");
+                if is_ambiguous {
+                    pairing.name += &format!("/{}-{}", row.network_name(), scenario.storage.name());
+                }
+                self.push(
+                    Pairing { benchmarks: vec![benchmark], ..pairing },
+                    judges_row.then(|| name.into()),
+                );
+            }
+            Err(error) if judges_row => self.add_lost(name, error),
+            Err(LostProgram { side, error }) => {
+                self.notes.push(format!("The CPU time of {name} is not compared: {side}: {error}."))
+            }
+        }
+    }
+
+    /// Adds benchmarks that need no rows of their own.
+    pub(crate) fn add_wanted(&mut self, wanted: &Wanted) {
+        let Wanted { protocol, settings, benchmarks } = wanted.clone();
+        let [base, head] = self.sides;
+        let store = self.options.store;
+        let Some(of_base) = base.row_for(store, &protocol) else {
+            return self.lacking.push((&base.recorded.name, protocol));
+        };
+        if is_piped(of_base.row) {
+            return self.not_run.push(not_run(&protocol, PIPED_REASON.into(), false));
+        }
+        let of_head = match (head.reference, head.row_for(store, &protocol)) {
+            (None, _) => {
+                current_program().map(|program| SideSetup { program, protocol: protocol.clone(), settings })
+            }
+            (_, Some(row)) => head.setup_of(store, row),
+            (_, None) => return self.lacking.push((&head.recorded.name, protocol)),
+        };
+        let mut pairing = match (self.pair(of_base, of_head), benchmarks) {
+            (Ok(pairing), Some(benchmarks)) => Pairing { benchmarks, ..pairing },
+            (Ok(pairing), None) => {
+                let mut pairing = pairing.with_listed(&self.listed);
+                let stand_ins: Vec<Benchmark> =
+                    base.recorded.rows().filter_map(|one| stand_in(one.row, &pairing)).collect();
+                pairing.benchmarks.extend(stand_ins);
+                pairing
+            }
+            (Err(error), _) => return self.add_lost(&protocol, error),
+        };
+        self.note_borrowed_settings(of_base.row, &pairing);
+        let usual_head =
+            SideSetup { program: pairing.debug_programs[HEAD].clone(), ..pairing.sides[HEAD].clone() };
+        for benchmark in std::mem::take(&mut pairing.benchmarks) {
+            let own = self.sides.map(|side| side.own_row(store, &protocol, benchmark.name()));
+            if own.iter().all(Option::is_none) {
+                pairing.benchmarks.push(benchmark);
+                continue;
+            }
+            let of_head = own[HEAD].map_or_else(|| Ok(usual_head.clone()), |row| head.setup_of(store, row));
+            match self.pair(own[BASE].unwrap_or(of_base), of_head) {
+                Ok(apart) => self.push(Pairing { benchmarks: vec![benchmark], ..apart }, None),
+                Err(error) => self.add_lost(&format!("{}/{protocol}", benchmark.name()), error),
+            }
+        }
+        self.push(pairing, None);
+    }
+
+    /// Returns the change of sources between the runs of two rows, if both are the same program even so. Without a row, the head
+    /// is this program.
+    pub(crate) fn unbuilt_change(
+        &mut self,
+        of_base: RowOfRun<'_>,
+        of_head: Option<RowOfRun<'_>>,
+    ) -> Option<SourceChange> {
+        let store = self.options.store;
+        let of_head = of_head.filter(|_| self.sides[HEAD].reference.is_some());
+        let change = SourceChange::between(of_base.run, of_head.map(|one| one.run))
+            .filter(|_| !is_piped(of_base.row))?;
+        let base = self.sides[BASE].setup_of(store, of_base).ok()?.program;
+        let head = of_head
+            .map_or_else(current_program, |row| Ok(self.sides[HEAD].setup_of(store, row)?.program))
+            .ok()?;
+        let base = self.programs.prepare(&base).ok()?;
+        let head = self.programs.prepare(&head).ok()?;
+        self.programs.are_identical(&base, &head).then_some(change)
+    }
+
+    /// Adds a note if the base of a pairing has taken settings from a row that the head does not share.
+    fn note_borrowed_settings(&mut self, row: &ScenarioResult, pairing: &Pairing) {
+        let changes = describe_changes(
+            row,
+            &ScenarioResult { settings: pairing.sides[HEAD].settings.clone(), ..row.clone() },
+        );
+        let note = format!(
+            "The base runs with the settings of its row {}/{}, which differ from the head's: {}.",
+            row.scenario.name,
+            row.protocol,
+            changes.join("; ")
+        );
+        if !changes.is_empty() && !self.notes.contains(&note) {
+            self.notes.push(note);
+        }
+    }
+
+    fn push(&mut self, pairing: Pairing, stored_name: Option<String>) {
+        self.pairings.push(pairing);
+        self.stored_names.push(stored_name);
+    }
+
+    fn add_lost(&mut self, name: &str, LostProgram { side, error }: LostProgram) {
+        if let Some(reason) = lack_of_room(&error, &self.options.store.home) {
+            self.no_room = Some(reason);
+            return self.not_run.push(not_run(name, "the disk is full".into(), false));
+        }
+        self.lacks_program |= matches!(error, ProgramError::NeverKept);
+        let is_lost = error.is_of_a_kept_program()
+            || matches!(error, ProgramError::Io { .. } | ProgramError::NoStage { .. });
+        self.not_run.push(not_run(name, format!("{side}: {error}"), is_lost));
+    }
+
+    fn pair_rows(&mut self, rows: [RowOfRun<'_>; 2]) -> Result<Pairing, LostProgram> {
+        self.pair(rows[BASE], self.sides[HEAD].setup_of(self.options.store, rows[HEAD]))
+    }
+
+    /// Returns the pairing of a row's program with the head's, both ready to run.
+    fn pair(
+        &mut self,
+        of_base: RowOfRun<'_>,
+        head: Result<SideSetup, ProgramError>,
+    ) -> Result<Pairing, LostProgram> {
+        let lost = |side| move |error| LostProgram { side, error };
+        let mut base = self.sides[BASE].setup_of(self.options.store, of_base).map_err(lost("base"))?;
+        let mut head = head.map_err(lost("head"))?;
+        let debug_programs = [&base, &head].map(|side| side.program.clone());
+        base.program = self.programs.prepare(&base.program).map_err(lost("base"))?;
+        head.program = self.programs.prepare(&head.program).map_err(lost("head"))?;
+        let known = (self.options.known)(&base.protocol);
+        let read_modes = known.as_ref().map(read_modes).unwrap_or_default();
+        let tunables = known.as_ref().map(|known| known.tunables).unwrap_or_default();
+        let host = match known {
+            Some(known) if are_servers(&known) => Host::Servers,
+            _ if of_base.row.scenario.placement.place.is_some() => Host::Processes,
+            _ => Host::Library,
+        };
+        // A server is not part of the program, so it may differ even if the programs are the same.
+        let may_be_same =
+            host != Host::Servers && self.options.planted.is_none() && base.settings == head.settings;
+        let is_same = may_be_same && self.programs.are_identical(&base.program, &head.program);
+        let is_gossip = of_base.row.family == Family::Gossip.name();
+        let KnownChange { unreached, edits } =
+            if is_same { KnownChange::default() } else { self.change(of_base) };
+        let is_reached = !(may_be_same && host == Host::Library && unreached.contains(&base.protocol));
+        let pairing = Pairing::new([base, head]);
+        Ok(Pairing {
+            debug_programs,
+            edits,
+            tunables,
+            host,
+            is_gossip,
+            read_modes,
+            is_same,
+            is_reached,
+            ..pairing
+        })
+    }
+
+    /// Returns what the sources show of the change from a row's program to the head's.
+    fn change(&mut self, of_base: RowOfRun<'_>) -> KnownChange {
+        let head = self.sides[HEAD];
+        // Uncommitted changes are not recorded.
+        let commit_of =
+            |run: &RunResults| run.manifest.commit.clone().filter(|commit| !commit.ends_with('+'));
+        let (Some(base), [run]) = (commit_of(of_base.run), &head.recorded.runs[..]) else {
+            return KnownChange::default();
+        };
+        let (commit, features) = match (head.reference, commit_of(run)) {
+            (None, _) => {
+                (None, self.own_features.get_or_init(|| features_of(&current_program().ok()?)).as_ref())
+            }
+            (Some(_), commit @ Some(_)) => {
+                (commit, run.results.first().and_then(|row| row.features.as_ref()))
+            }
+            (Some(_), None) => return KnownChange::default(),
+        };
+        let is_built_alike = are_built_alike(of_base.run, run)
+            && of_base
+                .row
+                .features
+                .as_ref()
+                .zip(features)
+                .is_some_and(|(base, head)| base.changes_in(head).is_empty());
+        let known = self
+            .changes
+            .entry(base)
+            .or_insert_with_key(|base| (self.options.change)(base, commit.as_deref()));
+        KnownChange {
+            unreached: if is_built_alike { known.unreached.clone() } else { Vec::new() },
+            edits: known.edits.clone(),
+        }
+    }
+}
+
+/// The reason why the program of a side can't run.
+struct LostProgram {
+    side: &'static str,
+    error: ProgramError,
+}
+
+/// Returns the benchmark by which a stored row replaces `failover` or `many_replicas`, for a protocol without that workload.
+fn stand_in(row: &ScenarioResult, pairing: &Pairing) -> Option<Benchmark> {
+    let is_simulated = pairing.host == Host::Library;
+    let work = match row.scenario.work.clone() {
+        work if row.protocol != pairing.name || work.is_virtual() => return None,
+        work @ Work::Events { .. }
+            if (pairing.is_gossip || !is_simulated) && row.metric(&*OUTAGE).is_some() =>
+        {
+            work
+        }
+        Work::Scalability(mut sweep) if !is_simulated => {
+            sweep.replicas = vec![*sweep.replicas.last()?];
+            Work::Scalability(sweep)
+        }
+        _ => return None,
+    };
+    Some(Benchmark::Timed {
+        scenario: Scenario { work, ..row.scenario.clone() }.into(),
+        stored: Some(row.clone().into()),
+    })
+}
+
+fn is_piped(row: &ScenarioResult) -> bool {
+    row.metric(metric::THROUGH_PIPE).is_some()
+}

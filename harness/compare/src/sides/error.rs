@@ -1,0 +1,149 @@
+//! The reasons why a comparison has no verdict.
+
+use std::path::PathBuf;
+
+use consensus_bench_command::exit_codes;
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_process::child::ChildError;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
+use thiserror::Error;
+
+use super::{HEAD, SideSetup};
+
+/// The reason why a comparison lacks some or all of its verdicts.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum ComparisonError {
+    /// The user interrupted the comparison.
+    #[error("interrupted")]
+    Interrupted,
+    /// The program of the base failed, for this reason.
+    #[error("the base can't be run: {1}")]
+    Base(SideFailure, String),
+    /// The program of the head failed, for this reason.
+    #[error("the head can't be run: {1}")]
+    Head(SideFailure, String),
+    /// A long life ended before the cluster had aged.
+    #[error("it commits too slowly to finish the long life within the time limit")]
+    TooSlow,
+    /// Requests of the base have timed out, as they do if gossip misses a replica.
+    #[error("under this load the base leaves requests unanswered")]
+    Stalls,
+    /// The time limit came before the rounds that a verdict needs.
+    #[error("the time ran out; raise `minutes` in [budget] of the policy")]
+    OutOfTime,
+    /// A copy of a program could not be written, for this reason.
+    #[error("the programs can't be copied to {0}; make room for 3 GB there")]
+    NoRoom(String),
+}
+
+/// The way in which the program of a side failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SideFailure {
+    /// The program refuses the request, so that row is not judged. A head that refuses what the base's protocol can do has
+    /// failed instead.
+    Unsupported,
+    /// The program or its cluster failed.
+    Failed,
+    /// The program did not answer within its time limit.
+    TimedOut,
+    /// The protocol violated a guarantee.
+    Unsafe,
+}
+
+impl ComparisonError {
+    /// Converts the error of a side's process.
+    pub fn of_side(side: usize, error: ChildError) -> ComparisonError {
+        let (how, reason) = match error {
+            ChildError::Interrupted => return ComparisonError::Interrupted,
+            ChildError::NotUnderstood { .. } if side != HEAD => (SideFailure::Unsupported, error.reason()),
+            ChildError::Unsafe { .. } => (SideFailure::Unsafe, error.reason()),
+            ChildError::TimedOut { .. } => (SideFailure::TimedOut, error.reason()),
+            ChildError::Failed { .. } | ChildError::NotStarted { .. } | ChildError::NotUnderstood { .. } => {
+                (SideFailure::Failed, error.reason())
+            }
+        };
+        if side == HEAD { ComparisonError::Head(how, reason) } else { ComparisonError::Base(how, reason) }
+    }
+
+    /// Converts an error like [`of_side`](Self::of_side), except that a head with another protocol may refuse too.
+    pub fn between([base, head]: [&SideSetup; 2], side: usize, error: ChildError) -> ComparisonError {
+        match error {
+            ChildError::NotUnderstood { .. } if side == HEAD && base.protocol != head.protocol => {
+                ComparisonError::Head(SideFailure::Unsupported, error.reason())
+            }
+            error => ComparisonError::of_side(side, error),
+        }
+    }
+
+    /// Returns whether a side has refused the request without failing.
+    pub fn is_unsupported(&self) -> bool {
+        use ComparisonError::{Base, Head};
+        matches!(self, Base(SideFailure::Unsupported, _) | Head(SideFailure::Unsupported, _))
+    }
+
+    /// Returns whether a side's program hangs.
+    pub fn is_timeout(&self) -> bool {
+        use ComparisonError::{Base, Head};
+        matches!(self, Base(SideFailure::TimedOut, _) | Head(SideFailure::TimedOut, _))
+    }
+
+    /// Returns the exit code that applies regardless of the verdicts. A base that refuses one measurement
+    /// fails nothing.
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            ComparisonError::Head(SideFailure::Unsafe, _) => EXIT_UNSAFE,
+            ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _)
+            | ComparisonError::NoRoom(_) => EXIT_TOOL,
+            ComparisonError::Base(SideFailure::Failed | SideFailure::TimedOut | SideFailure::Unsafe, _) => {
+                EXIT_BASELINE
+            }
+            _ => EXIT_OK,
+        }
+    }
+
+    /// Returns the most important error of a round. A violation of the head comes first, and any other failure counts
+    /// against the head only if the base runs.
+    pub fn first_of(errors: impl IntoIterator<Item = ComparisonError>) -> Option<ComparisonError> {
+        errors.into_iter().min_by_key(|error| match error {
+            ComparisonError::Head(SideFailure::Unsafe, _) => 0,
+            ComparisonError::Head(..) => 2,
+            _ => 1,
+        })
+    }
+}
+
+/// The reason why a block could not be measured.
+#[derive(Debug, Error)]
+#[allow(missing_docs)]
+pub enum PairError {
+    /// The program can't be started.
+    #[error("{}: can't be started: {source}", program.display())]
+    NotStarted { program: PathBuf, source: std::io::Error },
+    #[error("{arm}: {protocol}: {reason}")]
+    Failed {
+        arm: String,
+        protocol: String,
+        /// The last line that the program printed.
+        reason: String,
+    },
+    /// The run violated a guarantee, so it has no numbers.
+    #[error("{arm}: {protocol}: SAFETY VIOLATION: {reason}")]
+    Unsafe {
+        arm: String,
+        protocol: String,
+        /// The last line that the program printed.
+        reason: String,
+    },
+    /// The program's commit does not support blocks, or supports another version of them.
+    #[error("{arm}: its program can't measure this kind of block ({reason}): compare with a later commit")]
+    NoBlock { arm: String, reason: String },
+    #[error("interrupted")]
+    Interrupted,
+}
+
+exit_codes! {
+    PairError {
+        PairError::Interrupted => EXIT_INTERRUPTED,
+        _ => EXIT_TOOL,
+    }
+}

@@ -1,0 +1,464 @@
+//! The one runner of comparisons. A round measures one block of every side, in a random order that the next round
+//! reverses. Comparisons alternate round by round, so drift affects all sides and all comparisons equally.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_load::machine::allowed_cores;
+use consensus_bench_process::child::{ChildError, ask};
+use consensus_bench_run::workloads::PLAIN_SEED;
+use consensus_bench_stats::{median, order};
+use protocol_core::locked;
+
+use super::block::{Block, TIMEOUT_MS};
+use super::decision::{MeasuredRounds, PairedResult, RoundReadings, decide};
+use super::fresh_files::FreshFiles;
+use super::plan::{ComparisonLoad, PairedComparison, SIDES, SamplingPlan};
+use super::row_block::Readings;
+use super::{lives, workloads};
+use crate::request::{BlockLoad, ChildRequest, RowBlock};
+use crate::shift::DecidingStage;
+use crate::sides::{BASE, HEAD, SideSetup};
+use crate::sides::{ComparisonError, SideFailure};
+use crate::sides::{on_all_cores, run_concurrently};
+use consensus_bench_load::generator::burn_ns;
+
+/// The commits of the pilot blocks that estimate the time per commit. The first is enough on slow links or disks, and
+/// the others are used while a pilot is too short.
+const PILOT_COMMITS: [u64; 3] = [20, 400, 4_000];
+/// The number of blocks that estimate the cost of a commit before a slow-down is injected.
+const PILOT_BLOCKS: usize = 9;
+const MIN_PILOT_TIME: Duration = Duration::from_millis(20);
+const MIN_COMMITS: u64 = 20;
+/// The timeout of a block, which normally takes a fraction of a second.
+pub const ROW_BLOCK_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Runs all comparisons, and calls `progress` with the current step. A failed comparison does not affect the others.
+/// An interrupt and the plan's time limit keep the results so far.
+pub fn run_comparisons(
+    comparisons: &[PairedComparison],
+    plan: &SamplingPlan,
+    progress: impl Fn(&str),
+) -> Vec<PairedResult> {
+    if comparisons.is_empty() {
+        return Vec::new();
+    }
+    let files = &FreshFiles::of(comparisons);
+    let span_of =
+        |spec: &PairedComparison| if let ComparisonLoad::Life(span) = spec.load { Some(span) } else { None };
+    let lives: Vec<_> = comparisons.iter().filter_map(|spec| Some((spec, span_of(spec)?))).collect();
+    let of_blocks: Vec<_> = comparisons.iter().filter(|spec| span_of(spec).is_none()).collect();
+    if !lives.is_empty() {
+        progress("side by side: long lives");
+    }
+    let screened = lives::screen_all(&lives, files, plan);
+    let has_suspects = screened.iter().flatten().any(lives::ScreenedLives::has_suspects);
+    let for_blocks = if has_suspects { plan.first_half() } else { plan.clone() };
+    let mut of_blocks = run_until_decided(&of_blocks, files, &for_blocks, &progress).into_iter();
+    if has_suspects {
+        progress("side by side: long lives, confirming");
+    }
+    let mut of_lives = lives::decide_all(&lives, &screened, files, plan).into_iter();
+    comparisons
+        .iter()
+        .filter_map(|spec| if span_of(spec).is_some() { of_lives.next() } else { of_blocks.next() })
+        .collect()
+}
+
+/// Records rounds without judging them. Each round has one side for each of `slowdowns`, which are the fractions of CPU
+/// time that are injected.
+pub fn record_rounds(
+    spec: &PairedComparison,
+    plan: &SamplingPlan,
+    slowdowns: &[f64],
+    rounds: usize,
+    progress: impl Fn(&str),
+) -> Result<Vec<Vec<Block>>, ComparisonError> {
+    let files = &FreshFiles::of(std::slice::from_ref(spec));
+    let blocks = CalibratedBlocks::new(spec, files, plan, slowdowns)?;
+    let round = |number: usize| {
+        progress(&format!("{} with itself, round {} of {rounds}", spec.name, number + 1));
+        let round =
+            blocks.round_on(last_core(), number as u64, &order(slowdowns.len(), number as u64, plan.seed))?;
+        Ok(round.into_iter().map(|readings| readings.block).collect())
+    };
+    (0..rounds).map(round).collect()
+}
+
+fn run_until_decided<'a>(
+    comparisons: &[&'a PairedComparison],
+    files: &'a FreshFiles,
+    plan: &SamplingPlan,
+    progress: &impl Fn(&str),
+) -> Vec<PairedResult> {
+    let quantities = comparisons.iter().map(|spec| spec.quantities.len()).sum();
+    let plan = &SamplingPlan { quantities, ..plan.clone() };
+    // Screening is repeated only in the first half of the time, so that a late suspect still gets its fresh rounds.
+    let started = Instant::now();
+    let for_screening = plan.first_half();
+    let advance = |one: &mut Running<'a>, number: u64, core: Option<usize>, progress: &dyn Fn(&str)| {
+        let spec = one.spec;
+        let rounds = &mut one.rounds;
+        let stage = rounds.next_stage(plan, started.elapsed() < plan.rescreen_budget)?;
+        let is_repeated = stage == DecidingStage::Screened && rounds.count() >= plan.policy.screen_pairs;
+        if plan.is_over() || is_repeated && for_screening.is_over() {
+            rounds.run_out_of_time(plan);
+            return None;
+        }
+        let step = match stage {
+            DecidingStage::Screened => "screening",
+            DecidingStage::Confirmed => "confirming",
+        };
+        progress(&format!("side by side: {}, {step}, pair {}", spec.name, rounds.count() + 1));
+        let calibrate = || CalibratedBlocks::new(spec, files, plan, &[0.0, plan.injected_slowdown]);
+        let blocks = one.blocks.get_or_insert_with(calibrate);
+        if let (Ok(blocks), ComparisonLoad::Workload { is_reseeded: true, .. }) = (&mut *blocks, spec.load) {
+            blocks.seed += 1;
+        }
+        let blocks = blocks.as_ref().map_err(Clone::clone);
+        let measure = |blocks: &CalibratedBlocks<'_>| {
+            let round = blocks.round_on(core, number, &order(SIDES, number, plan.seed))?;
+            blocks.require_answers(&round[BASE].block, plan).map(|()| round)
+        };
+        match blocks.and_then(measure) {
+            Ok(round) => rounds.record(round),
+            Err(error) => rounds.failed = Some(error),
+        }
+        Some(())
+    };
+    let all: Vec<_> = comparisons.iter().map(|spec| Mutex::new(Running::new(spec))).collect();
+    let mut open = Vec::from_iter(&all);
+    for number in 0.. {
+        // Sides that take turns need the machine to themselves. Each duet needs only a core.
+        let (duets, mut in_turns): (Vec<_>, Vec<_>) = open.into_iter().partition(|one| locked(one).is_duet());
+        in_turns.retain(|one| advance(&mut locked(one), number, last_core(), progress).is_some());
+        if !duets.is_empty() {
+            progress(&format!("side by side: round {}, {} still open", number + 1, duets.len()));
+        }
+        let advanced = on_all_cores(duets.len(), |index, core| {
+            advance(&mut locked(duets[index]), number, core, &|_| ()).map(|()| duets[index])
+        });
+        open = in_turns.into_iter().chain(advanced.into_iter().flatten()).collect();
+        if open.is_empty() {
+            break;
+        }
+    }
+    let rounds = all.into_iter().map(|one| one.into_inner().unwrap_or_else(PoisonError::into_inner).rounds);
+    decide(&rounds.collect::<Vec<_>>(), plan)
+}
+
+fn last_core() -> Option<usize> {
+    allowed_cores().last().copied()
+}
+
+/// A comparison with its rounds so far.
+struct Running<'a> {
+    spec: &'a PairedComparison,
+    rounds: MeasuredRounds,
+    /// The blocks, which are calibrated before the first round.
+    blocks: Option<Result<CalibratedBlocks<'a>, ComparisonError>>,
+}
+
+impl<'a> Running<'a> {
+    fn new(spec: &'a PairedComparison) -> Self {
+        let rounds = match spec.load {
+            ComparisonLoad::Workload { is_suspect: true, .. } => MeasuredRounds::of_suspect,
+            _ => MeasuredRounds::new,
+        };
+        Running { spec, rounds: rounds(spec.quantities.clone()), blocks: None }
+    }
+
+    fn is_duet(&self) -> bool {
+        matches!(self.spec.load, ComparisonLoad::Workload { .. })
+            || self.blocks.iter().flatten().any(CalibratedBlocks::is_duet)
+    }
+}
+
+/// The blocks of a comparison. All sides have the same load, so that they do the same work.
+struct CalibratedBlocks<'a> {
+    spec: &'a PairedComparison,
+    files: &'a FreshFiles,
+    load: BlockLoad,
+    /// The iterations of an empty loop that each side adds to a commit.
+    burns: Vec<u64>,
+    /// The seed of a workload in the present round.
+    seed: u64,
+}
+
+impl<'a> CalibratedBlocks<'a> {
+    /// Calibrates the number of commits per block, and the slow-down of each side.
+    fn new(
+        spec: &'a PairedComparison,
+        files: &'a FreshFiles,
+        plan: &SamplingPlan,
+        slowdowns: &[f64],
+    ) -> Result<Self, ComparisonError> {
+        let with =
+            |load| CalibratedBlocks { spec, files, load, burns: vec![0; slowdowns.len()], seed: PLAIN_SEED };
+        let kind = match spec.load {
+            ComparisonLoad::Timed(kind) => kind,
+            ComparisonLoad::Saturated(clients) => LoadKind::Closed { clients },
+            ComparisonLoad::Fixed(load, _) => return Ok(with(load)),
+            // A workload needs no calibration, and ignores this load.
+            ComparisonLoad::Workload { .. } => {
+                return Ok(with(BlockLoad::Saturated { clients: 0, commits: 0 }));
+            }
+            ComparisonLoad::Life(_) => unreachable!("a long life is not measured in blocks"),
+        };
+        let is_duet = matches!(spec.load, ComparisonLoad::Saturated(_));
+        let seconds = plan.block_s(spec);
+        let of = |commits| match kind {
+            LoadKind::Closed { clients } if is_duet => with(BlockLoad::Saturated { clients, commits }),
+            _ => with(BlockLoad::new(kind, commits, seconds)),
+        };
+        let mut blocks = of(MIN_COMMITS);
+        for commits in PILOT_COMMITS.into_iter().filter(|_| matches!(kind, LoadKind::Closed { .. })) {
+            let pilot = of(commits).pilot()?;
+            // The head runs once even so, because it may fail or violate a guarantee.
+            of(commits)
+                .require_answers(&pilot, plan)
+                .or_else(|stalls| of(commits).round(&[HEAD]).and(Err(stalls)))?;
+            let per_s = pilot.throughput_per_s;
+            blocks = of(((per_s * seconds) as u64).max(MIN_COMMITS));
+            if commits as f64 / per_s > MIN_PILOT_TIME.as_secs_f64() {
+                break;
+            }
+        }
+        if slowdowns.iter().any(|&share| share > 0.0) {
+            // An open loop injects its slow-down per request, and not all requests may be served.
+            let cpu_ns = |block: Block| match kind {
+                LoadKind::Open { rate_per_s } => {
+                    Some(block.cpu_ns_per_commit? * block.throughput_per_s / rate_per_s)
+                }
+                LoadKind::Closed { .. } => block.cpu_ns_per_commit,
+            };
+            let pilots = (0..PILOT_BLOCKS).map(|_| blocks.pilot()).collect::<Result<Vec<_>, _>>()?;
+            let cost_ns = median(&mut pilots.into_iter().filter_map(cpu_ns).collect::<Vec<_>>());
+            let iterations = cost_ns.unwrap_or_default() / burn_ns();
+            blocks.burns = slowdowns.iter().map(|share| (share * iterations).round() as u64).collect();
+        }
+        Ok(blocks)
+    }
+
+    /// Fails if a saturating block was idle for about a whole timeout beyond its planned length.
+    fn require_answers(&self, block: &Block, plan: &SamplingPlan) -> Result<(), ComparisonError> {
+        let BlockLoad::Saturated { commits, .. } = self.load else { return Ok(()) };
+        let idle_s =
+            commits as f64 * (1.0 / block.throughput_per_s - block.cpu_ns_per_commit.unwrap_or(0.0) / 1e9);
+        let has_stalled = idle_s > 2.0 * plan.block_s(self.spec) + 0.8 * TIMEOUT_MS / 1e3;
+        if has_stalled { Err(ComparisonError::Stalls) } else { Ok(()) }
+    }
+
+    fn pilot(&self) -> Result<Block, ComparisonError> {
+        Ok(self.round(&[BASE])?.remove(0).block)
+    }
+
+    fn is_duet(&self) -> bool {
+        matches!(self.load, BlockLoad::Saturated { .. })
+    }
+
+    fn round(&self, sides: &[usize]) -> Result<RoundReadings, ComparisonError> {
+        self.round_on(last_core(), 0, sides)
+    }
+
+    /// Measures these sides in this order, or at once on `core` in a duet, with the files of the round `number`. Returns
+    /// their blocks in the order of the sides' indices.
+    fn round_on(
+        &self,
+        core: Option<usize>,
+        number: u64,
+        sides: &[usize],
+    ) -> Result<RoundReadings, ComparisonError> {
+        let copy = |&side: &usize| Ok((side, self.files.for_round(&self.setup(side).program, number)?));
+        let programs = sides.iter().map(copy).collect::<Result<BTreeMap<_, _>, ComparisonError>>()?;
+        let is_duet = self.is_duet();
+        let core = core.filter(|_| self.is_duet());
+        let mut blocks = Vec::new();
+        let mut error = None;
+        for at_once in sides.chunks(if is_duet { sides.len() } else { 1 }) {
+            let measure = |side| {
+                self.request(side, &programs[&side]).map_err(|error| {
+                    ComparisonError::between([&self.spec.base, &self.spec.head], side, error)
+                })
+            };
+            let answers = run_concurrently(core, at_once, measure);
+            // A block that Ctrl-C cut short is not a measurement, and its failure does not count.
+            if interrupt::requested() {
+                return Err(ComparisonError::Interrupted);
+            }
+            let errors = answers.iter().filter_map(|one| one.clone().err());
+            error = ComparisonError::first_of(error.into_iter().chain(errors));
+            // After the head has failed, the base shows whose failure it is.
+            if !matches!(error, None | Some(ComparisonError::Head(SideFailure::Failed, _))) {
+                break;
+            }
+            blocks.extend(at_once.iter().zip(answers.into_iter().flatten()));
+        }
+        blocks.sort_by_key(|(side, _)| **side);
+        error.map_or_else(|| Ok(blocks.into_iter().map(|(_, block)| block).collect()), Err)
+    }
+
+    /// Returns the setup of a side. All sides after the head are the base again.
+    fn setup(&self, side: usize) -> &'a SideSetup {
+        if side == HEAD { &self.spec.head } else { &self.spec.base }
+    }
+
+    fn request(&self, side: usize, program: &Path) -> Result<Readings, ChildError> {
+        let spec = self.spec;
+        let burn = self.burns[side];
+        let setup = self.setup(side);
+        if let (ComparisonLoad::Workload { runs, .. }, Some(workload)) = (spec.load, spec.workload()) {
+            return workloads::request_block(program, setup, &workload, runs, self.seed);
+        }
+        let block = RowBlock { burn, ..spec.block_request(setup, self.load) };
+        ask(program, &ChildRequest::Block(Box::new(block)), ROW_BLOCK_TIMEOUT)
+    }
+}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use consensus_bench_data::scenario::Scenario;
+    use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL};
+
+    use super::*;
+    use crate::shift::FindingVerdict;
+    use crate::timings::decision::tests::plan;
+    use crate::timings::{BLOCK_SCENARIO, BlockQuantity};
+
+    /// Returns a comparison of two scripts, in which `ANSWER 1000` prints a block with that CPU time.
+    fn scripted(folder: &Path, name: &str, scripts: [&str; 2]) -> PairedComparison {
+        const ANSWER: &str =
+            r#"printf '{"version":1,"cpu_ns_per_commit":%s,"throughput_per_s":9,"response_ns_p50":1}'"#;
+        let [base, head] = [BASE, HEAD].map(|side| {
+            let source = folder.join("source");
+            let program = folder.join(format!("{name}-{side}"));
+            std::fs::write(&source, format!("#!/bin/sh\n{}", scripts[side].replace("ANSWER", ANSWER)))
+                .unwrap();
+            // Another process writes the program, because it can't start while a forked thread has it open.
+            assert!(std::process::Command::new("cp").args([&source, &program]).status().unwrap().success());
+            std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).unwrap();
+            SideSetup { program, protocol: name.into(), settings: [].into() }
+        });
+        PairedComparison {
+            name: name.into(),
+            cluster: Scenario::named(BLOCK_SCENARIO),
+            load: ComparisonLoad::Timed(LoadKind::Closed { clients: 1 }),
+            quantities: vec![BlockQuantity::CPU.with_min_tolerance(0.03)],
+            base,
+            head,
+        }
+    }
+
+    #[test]
+    fn each_comparison_gets_its_own_verdict_or_failure() {
+        let folder = tempfile::tempdir().unwrap();
+        let comparisons = [
+            scripted(folder.path(), "fails", ["ANSWER 1000", "exit 6"]),
+            scripted(folder.path(), "same", ["ANSWER 1000"; 2]),
+            scripted(folder.path(), "slower", ["ANSWER 1000", "ANSWER 1100"]),
+        ];
+        let results = run_comparisons(&comparisons, &plan(), |_| ());
+        assert!(matches!(results[0].failure, Some(ComparisonError::Head(SideFailure::Unsafe, _))));
+        let verdict = |index: usize| results[index].metrics[BlockQuantity::CPU.metric].verdict;
+        assert_eq!([1, 2].map(verdict), [FindingVerdict::Passed, FindingVerdict::Regressed]);
+    }
+
+    #[test]
+    fn a_refusal_of_the_base_leaves_no_verdict_and_one_of_the_head_is_a_failure() {
+        const REFUSES: &str = "echo 'unknown load' >&2; exit 2";
+        let reason = || "its program can't measure this: unknown load".to_string();
+        let of_base = (ComparisonError::Base(SideFailure::Unsupported, reason()), EXIT_OK);
+        let of_head = (ComparisonError::Head(SideFailure::Failed, reason()), EXIT_TOOL);
+        let loads = [
+            ComparisonLoad::Saturated(1),
+            ComparisonLoad::Timed(LoadKind::Closed { clients: 1 }),
+            ComparisonLoad::Timed(LoadKind::Open { rate_per_s: 1.0 }),
+        ];
+        for (scripts, (error, code)) in [
+            ([REFUSES, "ANSWER 1000"], &of_base),
+            ([REFUSES; 2], &of_base),
+            (["ANSWER 1000", REFUSES], &of_head),
+        ] {
+            // The seed decides which side is asked first.
+            for (load, seed) in loads.into_iter().flat_map(|load| (0..4).map(move |seed| (load, seed))) {
+                let folder = tempfile::tempdir().unwrap();
+                let asked = folder.path().join("asked");
+                let counted = scripts.map(|script| {
+                    script.replace("exit", &format!("echo \"$0\" >>{}; exit", asked.display()))
+                });
+                let comparison = PairedComparison {
+                    load,
+                    ..scripted(folder.path(), "a", counted.each_ref().map(String::as_str))
+                };
+                let result =
+                    run_comparisons(&[comparison], &SamplingPlan { seed, ..plan() }, |_| ()).remove(0);
+                assert_eq!(result.failure.as_ref(), Some(error), "{scripts:?} {load:?}");
+                assert!(result.metrics.is_empty() && error.exit_code() == *code);
+                let asked = std::fs::read_to_string(asked).unwrap();
+                let programs: std::collections::BTreeSet<_> = asked.lines().collect();
+                assert_eq!(programs.len(), asked.lines().count(), "a program was asked again: {asked}");
+            }
+        }
+    }
+
+    #[test]
+    fn another_protocol_may_refuse_what_the_base_runs() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut comparison = scripted(folder.path(), "a", ["ANSWER 1000", "exit 2"]);
+        comparison.head.protocol = "b".into();
+        let failure = run_comparisons(&[comparison], &plan(), |_| ()).remove(0).failure;
+        assert!(matches!(failure, Some(ComparisonError::Head(SideFailure::Unsupported, _))), "{failure:?}");
+    }
+
+    #[test]
+    fn one_slow_file_of_either_side_is_no_change() {
+        let folder = tempfile::tempdir().unwrap();
+        // The first file that runs is a tenth slower whenever it runs.
+        let unlucky = |name: &str| {
+            let first = folder.path().join(name).display().to_string();
+            format!(
+                r#"[ -e {first} ] || echo "$0" >{first}; if [ "$0" = "$(cat {first})" ]; then ANSWER 1100; else ANSWER 1000; fi"#
+            )
+        };
+        let comparisons = [
+            scripted(folder.path(), "base", [&unlucky("first-base"), "ANSWER 1000"]),
+            scripted(folder.path(), "head", ["ANSWER 1000", &unlucky("first-head")]),
+        ];
+        for result in run_comparisons(&comparisons, &plan(), |_| ()) {
+            assert_eq!(result.metrics[BlockQuantity::CPU.metric].verdict, FindingVerdict::Passed);
+        }
+    }
+
+    #[test]
+    fn a_loop_is_given_up_only_if_the_base_waits_for_timeouts() {
+        let folder = tempfile::tempdir().unwrap();
+        let stalls = "ANSWER 1000 | sed s/:9/:2/";
+        let comparisons = [
+            ("base", [stalls, "ANSWER 1000"]),
+            ("head", ["ANSWER 1000", stalls]),
+            ("unsafe", [stalls, "exit 6"]),
+        ]
+        .map(|(name, scripts)| PairedComparison {
+            load: ComparisonLoad::Saturated(1),
+            ..scripted(folder.path(), name, scripts)
+        });
+        let results = run_comparisons(&comparisons, &plan(), |_| ());
+        assert_eq!([&results[0].failure, &results[1].failure], [&Some(ComparisonError::Stalls), &None]);
+        assert!(matches!(results[2].failure, Some(ComparisonError::Head(SideFailure::Unsafe, _))));
+    }
+
+    #[test]
+    fn no_block_starts_after_the_time_limit() {
+        let folder = tempfile::tempdir().unwrap();
+        let comparison = scripted(folder.path(), "late", ["exit 1"; 2]);
+        let results = run_comparisons(&[comparison], &plan().ending_at(Instant::now()), |_| ());
+        assert_eq!(results[0].failure, Some(ComparisonError::OutOfTime));
+    }
+}

@@ -1,0 +1,230 @@
+//! One finding in words and numbers, and its importance among others.
+
+use std::cmp::Ordering;
+
+use crate::verdict::{
+    Finding, FindingVerdict, Objection, Report, Tier, Topic, VerdictEffect, size_of_change, worsening_of,
+};
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_run::workloads::FAILOVER;
+use consensus_bench_table::quantity::{self, NOTHING};
+
+use super::words::{cost_name, place_of, rank_of, sanitize, verdict_name};
+use crate::rows::Verdict;
+
+/// A pause that grew by more, as where there was none before, is shown without a percentage.
+const MAX_CHANGE_OF_PAUSE: f64 = 9.0;
+
+/// A finding with its tier.
+#[derive(Clone, Copy, Debug)]
+pub struct Value<'a> {
+    /// The tier.
+    pub tier: Tier,
+    /// The finding.
+    pub finding: &'a Finding,
+}
+
+/// Returns all findings of a report.
+pub fn values(report: &Report) -> impl Iterator<Item = Value<'_>> {
+    report
+        .tiers
+        .iter()
+        .flat_map(|tier| tier.findings.iter().map(|finding| Value { tier: tier.tier, finding }))
+}
+
+/// Returns a finding's verdict as the JSON of a comparison has it.
+pub fn verdict_of(finding: &Finding) -> Verdict {
+    match finding.verdict {
+        FindingVerdict::Regressed => Verdict::Worse,
+        FindingVerdict::Improved => Verdict::Better,
+        FindingVerdict::Passed => Verdict::Same,
+        FindingVerdict::Inconclusive => Verdict::Unknown,
+        _ => Verdict::Differs,
+    }
+}
+
+/// Returns a whole number without its decimals, such as `64` for `64.0`. Any other text stays as it is.
+fn without_zeros(number: String) -> String {
+    number.strip_suffix(".00").or(number.strip_suffix(".0")).map_or(number.clone(), String::from)
+}
+
+impl<'a> Value<'a> {
+    /// Returns the metric by whose cost the value is named and ranked. The mean response time of `failover` is an outage.
+    pub(super) fn cost_key(&self) -> Option<&'a Key> {
+        let is_outage = self.finding.row.benchmark() == FAILOVER && self.finding.is_on(metric::WAIT_NS_MEAN);
+        if is_outage { Some(metric::UNAVAILABILITY_NS) } else { self.finding.metric.as_ref() }
+    }
+
+    /// Returns the word for the cost, which is empty for a whole row.
+    pub fn cost(&self) -> String {
+        self.cost_key().map(|key| sanitize(&cost_name(key))).unwrap_or_default()
+    }
+
+    /// Returns the row, with the part of it that the metric belongs to.
+    pub fn place(&self) -> String {
+        let part = self.finding.metric.as_ref().and_then(place_of).map(|part| format!(" ({part})"));
+        sanitize(&format!("{}{}", self.finding.row, part.unwrap_or_default()))
+    }
+
+    /// Returns whether the cost is counted, and not timed.
+    pub fn is_count(&self) -> bool {
+        matches!(self.tier, Tier::Exact | Tier::Instructions)
+    }
+
+    /// Returns whether the value compares a cost of two sides, and is no failure, absence, threshold or difference from a record.
+    pub fn is_cost(&self) -> bool {
+        let Finding { metric, verdict, topic, .. } = self.finding;
+        *topic == Topic::Benchmark
+            && !matches!(self.tier, Tier::Safety | Tier::Targets)
+            && !matches!(verdict, FindingVerdict::Missing | FindingVerdict::Unsafe)
+            && (metric.is_some() || *verdict == FindingVerdict::Passed)
+    }
+
+    /// Returns what the finding has against the change, unless it is merely inconclusive.
+    pub fn objection(&self) -> Option<Objection> {
+        Objection::of_finding(self.finding).filter(|objection| *objection != Objection::Inconclusive)
+    }
+
+    /// Returns whether the finding alone blocks the change.
+    pub fn is_blocking(&self) -> bool {
+        self.finding.effect == VerdictEffect::Block && self.objection().is_some()
+    }
+
+    /// Returns whether the finding counts against the change without being allowed to block it.
+    pub(crate) fn is_warning(&self) -> bool {
+        self.finding.effect != VerdictEffect::Block && self.objection().is_some()
+    }
+
+    /// Returns whether a value shows no loss and rules none out. Many do in a change of behaviour, so a summary only counts them.
+    pub(super) fn is_unclear(&self) -> bool {
+        let finding = self.finding;
+        let is_tolerated =
+            finding.head.is_some() && worsening_of(finding).is_some_and(|by| by <= finding.tolerance);
+        finding.verdict == FindingVerdict::Inconclusive && (finding.shift.is_some() || is_tolerated)
+    }
+
+    /// Returns the relative change, or `None` without values or from zero.
+    pub fn change(&self) -> Option<f64> {
+        let Finding { base, head, shift, .. } = *self.finding;
+        let counted = base.zip(head).map(|(base, head)| if base == head { 0.0 } else { head / base - 1.0 });
+        shift.map(|shift| shift.relative).or(counted).filter(|change| change.is_finite())
+    }
+
+    /// Returns whether both sides have the same count, or are the same program.
+    pub(crate) fn is_equal(&self) -> bool {
+        self.finding.verdict == FindingVerdict::Passed
+            && self.finding.base == self.finding.head
+            && (self.is_count() || self.finding.shift.is_none())
+    }
+
+    /// Returns the values of base and head with their unit. Where pairs were measured, the head's value is the base's, scaled by
+    /// their change, because the median of the head's own blocks is not used and may have moved differently.
+    pub fn sides_text(&self) -> [String; 2] {
+        let Finding { base, head, shift, unit, metric, .. } = self.finding;
+        let head = base.zip(*shift).map(|(base, shift)| base * (1.0 + shift.relative)).or(*head);
+        // A side without a pause is stored as 1 ns, so that the change is finite.
+        let base = base.map(|base| if self.is_new_pause() && base <= 1.0 { 0.0 } else { base });
+        let rounded =
+            |value: Option<f64>| Some(without_zeros(metric.as_ref()?.quantity().text(value?, unit)));
+        // Counts are compared for equality, so rounding must not make them look equal.
+        let needs_digits =
+            self.is_count() && shift.is_none() && base != head && rounded(base) == rounded(head);
+        let exact = |value: f64| {
+            let unit = if unit == "1" { "" } else { unit };
+            format!("{} {unit}", quantity::distinctly(value, base, head))
+        };
+        let text = |value: Option<f64>| if needs_digits { value.map(exact) } else { rounded(value) };
+        [base, head].map(|value| text(value).map_or_else(|| NOTHING.into(), |text| sanitize(&text)))
+    }
+
+    fn is_new_pause(&self) -> bool {
+        self.finding.is_on(metric::LONGEST_PAUSE_NS) && self.change() > Some(MAX_CHANGE_OF_PAUSE)
+    }
+
+    /// Returns the change as a percentage, or with its unit if the base had next to none of the cost.
+    pub fn change_text(&self) -> String {
+        let Finding { base, head, unit, .. } = self.finding;
+        match (self.change().filter(|_| !self.is_new_pause()), base.zip(*head)) {
+            (Some(change), _) => quantity::change(change),
+            (None, Some((base, head))) => {
+                sanitize(&format!("+{}", without_zeros(quantity::in_unit(head - base, unit))))
+            }
+            (None, None) => NOTHING.into(),
+        }
+    }
+
+    /// Returns the 95 % interval of the change, if it has any width.
+    pub fn interval_text(&self) -> Option<String> {
+        let shift = self.finding.shift.filter(|_| !self.is_new_pause())?;
+        let [lower, upper] = [shift.lower, shift.upper].map(quantity::change);
+        (lower != upper).then(|| format!("[{lower}, {upper}]"))
+    }
+
+    /// Returns the change of the library's own part as a percentage, if it is known.
+    pub fn library_text(&self) -> Option<String> {
+        self.finding.explanation.library.map(|library| quantity::change(library.relative))
+    }
+
+    /// Returns the tolerance as a percentage.
+    pub fn tolerance_text(&self) -> String {
+        format!("{} %", (self.finding.tolerance * 1e4).round() / 1e2)
+    }
+
+    /// Returns the verdict in one word, and whether it only warns.
+    pub fn verdict_text(&self) -> String {
+        let word = if self.is_equal() { "equal" } else { verdict_name(self.finding) };
+        if self.is_warning() { format!("{word} (warning)") } else { word.into() }
+    }
+
+    /// Returns the finding's words and its owner, or an empty text if it has neither.
+    pub fn remark(&self) -> String {
+        let owner = self.finding.owner.iter().map(|owner| format!("owner: {owner}"));
+        sanitize(&self.finding.details().into_iter().chain(owner).collect::<Vec<_>>().join("; "))
+    }
+
+    /// Returns the values of both sides and their change, or `None` if there are none. A threshold has no base.
+    pub fn numbers(&self) -> Option<String> {
+        let [base, head] = self.sides_text();
+        if self.tier == Tier::Targets {
+            return self.finding.head.map(|_| head);
+        }
+        let change =
+            Some(self.change_text()).filter(|change| change != NOTHING).map(|change| format!(", {change}"));
+        let interval = self.interval_text().map(|interval| format!(" {interval}"));
+        let library = self.library_text().map(|change| format!(" (library {change})"));
+        let details: String = [change, interval, library].into_iter().flatten().collect();
+        self.finding.base.or(self.finding.head).map(|_| format!("{base} → {head}{details}"))
+    }
+
+    /// Describes the value in one line: its row, its cost and its numbers.
+    pub fn describe(&self) -> String {
+        sanitize(&[self.place(), self.cost(), self.numbers().unwrap_or_default()].join(" "))
+    }
+
+    /// Describes a loss that was just confirmed, for a reader who waits for the report.
+    pub fn announcement(&self) -> String {
+        let remark =
+            Some(self.remark()).filter(|remark| !remark.is_empty()).map(|remark| format!(": {remark}"));
+        format!("{}: {}{}", self.verdict_text(), self.describe(), remark.unwrap_or_default())
+    }
+
+    /// Returns a key that puts what blocks first, and then the graver verdicts.
+    pub(super) fn severity(&self) -> (bool, Option<usize>) {
+        use FindingVerdict::*;
+        const ORDER: [FindingVerdict; 9] =
+            [Unsafe, Regressed, Missing, Changed, Declared, Improved, New, Inconclusive, Passed];
+        (!self.is_blocking(), ORDER.iter().position(|verdict| *verdict == self.finding.verdict))
+    }
+
+    /// Orders values by their severity, and then by the size of the change.
+    pub fn by_size(&self, other: &Value<'_>) -> Ordering {
+        let by_size = size_of_change(other.finding).total_cmp(&size_of_change(self.finding));
+        self.severity().cmp(&other.severity()).then(by_size)
+    }
+
+    /// Orders values by their severity, then by how much users care about their costs, and then by the size of the change.
+    pub(crate) fn by_importance(&self, other: &Value<'_>) -> Ordering {
+        let key = |value: &Value<'_>| (value.severity(), value.cost_key().map(rank_of));
+        key(self).cmp(&key(other)).then(self.by_size(other))
+    }
+}

@@ -1,0 +1,247 @@
+//! Computes an episode's cycles and metrics from the observations of its clusters.
+
+use std::ops::Range;
+
+use consensus_bench_data::metric::{self, Kind};
+use consensus_bench_data::results::{FaultCycle, Metric, Safety};
+use consensus_bench_data::scenario::{Clock, EventKind, FaultKind};
+use consensus_bench_load::generator::Trace;
+use consensus_bench_load::ledger::{RequestEnd, Tally};
+use protocol_core::{Counters, Traffic};
+
+use super::availability::{Served, availability_metrics, served, virtual_availability_metrics};
+use super::cause::unrecovered_ns;
+use super::cycle::ObservedCycle;
+use super::error::EventError;
+use super::tolerance::Tolerance;
+use crate::measure::{
+    FaultMarks, disk_metrics, fault_cycle, fault_metrics, longest_gap_before, longest_outage, p99_ns,
+    procedure_metrics, read_metrics, restart_metric, succession_metrics, transfer_floor,
+    virtual_disk_metrics, virtual_fault_metrics,
+};
+
+/// The share of its load that a healthy cluster serves.
+const MIN_SERVED_SHARE: f64 = 0.9;
+/// The fewest requests of a period that can show an overload.
+const MIN_DUE_REQUESTS: f64 = 30.0;
+/// The number of parts of a period whose response times are compared.
+const PARTS: usize = 4;
+/// The least share of load above the capacity that counts as a growing queue.
+const MIN_EXCESS_LOAD: f64 = 0.005;
+
+/// One cycle, with what follows from the requests during it.
+pub(super) struct EvaluatedCycle {
+    pub(super) seen: ObservedCycle,
+    /// The result for writes if reads are evaluated separately, and otherwise for all requests.
+    pub(super) result: FaultCycle,
+    /// The result for reads, if they are evaluated separately.
+    of_reads: Option<FaultCycle>,
+    /// The longest time without a commit before the events.
+    gap_before_ns: f64,
+    /// The outcome of the requests during the faults, if there are any.
+    served: Option<Served>,
+    /// The 99th percentile of the requests that were due after the events.
+    p99_after_ns: Option<u64>,
+    /// The length of a timeline's outage when its fault was lifted, if only this lifting ended the outage.
+    unrecovered_ns: Option<u64>,
+    /// Whether the cluster could not keep up even without the events.
+    is_overloaded: bool,
+}
+
+/// The evaluated cycles of one cluster, or of all clusters of an episode.
+#[derive(Default)]
+pub(super) struct EvaluatedCycles {
+    pub(super) all: Vec<EvaluatedCycle>,
+    /// The counters of each simulated cluster from its start, with the part of its traffic to replicas that were down.
+    pub(super) work: Vec<(Counters, Traffic)>,
+}
+
+/// The results of one cluster.
+pub(super) struct ClusterRun {
+    pub(super) evaluated: EvaluatedCycles,
+    pub(super) safety: Safety,
+}
+
+impl EvaluatedCycles {
+    /// Evaluates the cycles of one cluster. A leader may still answer reads when it can no longer write, so with a
+    /// leader the main metrics cover writes, and reads are evaluated separately.
+    pub(super) fn new(
+        tolerance: &Tolerance,
+        seen: Vec<ObservedCycle>,
+        trace: Trace,
+        seed: Option<u64>,
+    ) -> EvaluatedCycles {
+        let result_of = |ends: &[RequestEnd], seen: &ObservedCycle| {
+            let found = fault_cycle(ends, &seen.marks, &seen.periods);
+            FaultCycle { seed, caught_up_ns: seen.caught_up_ns, ..found }
+        };
+        let has_reads_apart = tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty();
+        let (ends, reads) =
+            if has_reads_apart { (trace.writes, Some(trace.reads)) } else { (trace.together(), None) };
+        let has_faults = tolerance.episode.faults().next().is_some();
+        let evaluate = |seen: ObservedCycle| {
+            let marks = &seen.marks;
+            let unrecovered =
+                || unrecovered_ns(&ends, longest_outage(&ends, marks), &seen.record, seen.zero_ns);
+            EvaluatedCycle {
+                result: result_of(&ends, &seen),
+                of_reads: reads.as_ref().map(|reads| result_of(reads, &seen)),
+                gap_before_ns: longest_gap_before(&ends, marks),
+                served: has_faults.then(|| served(&ends, marks, &seen.periods.during)).flatten(),
+                p99_after_ns: p99_after(&ends, marks),
+                // For a single fault, the other metrics already show whether the cluster recovered.
+                unrecovered_ns: tolerance.episode.is_timeline().then(unrecovered).flatten(),
+                is_overloaded: is_overloaded(&ends, marks),
+                seen,
+            }
+        };
+        EvaluatedCycles { all: seen.into_iter().map(evaluate).collect(), work: Vec::new() }
+    }
+
+    /// Adds the cycles of another cluster.
+    pub(super) fn include(&mut self, other: EvaluatedCycles) {
+        self.all.extend(other.all);
+        self.work.extend(other.work);
+        if !self.is_tolerated() {
+            // Only the periods beyond tolerance matter in this case, and some cycles may have none.
+            let tolerated = self.all.iter_mut().filter(|cycle| cycle.seen.marks.tolerated);
+            tolerated.for_each(|cycle| cycle.result.acknowledged_during = 0);
+        }
+    }
+
+    /// Returns one part of each cycle that has it.
+    pub(super) fn each<T>(&self, part: impl Fn(&EvaluatedCycle) -> Option<T>) -> Vec<T> {
+        self.all.iter().filter_map(part).collect()
+    }
+
+    /// Fails if no cycle had a healthy period, because the events would be blamed for the overload.
+    pub(super) fn check_health(&self) -> Result<(), EventError> {
+        if self.all.is_empty() || self.all.iter().any(|cycle| !cycle.is_overloaded) {
+            return Ok(());
+        }
+        Err(EventError::Overloaded)
+    }
+
+    /// Returns whether the cluster had to keep serving at every moment of every cycle.
+    pub(super) fn is_tolerated(&self) -> bool {
+        self.all.iter().all(|cycle| cycle.seen.marks.tolerated)
+    }
+
+    /// Returns the medians over the cycles. They have confidence intervals in real time, and are exact in virtual time.
+    pub(super) fn metrics(&self, tolerance: &Tolerance, seed: u64, bandwidth: Option<f64>) -> Vec<Metric> {
+        let episode = tolerance.episode;
+        let seen: Vec<_> = self.all.iter().map(|cycle| &cycle.seen).collect();
+        let cycles = self.each(|cycle| Some(cycle.result.clone()));
+        let served = self.each(|cycle| cycle.served);
+        let unrecovered = self.each(|cycle| cycle.unrecovered_ns);
+        let of_reads = self.each(|cycle| cycle.of_reads.clone());
+        let changes: Vec<_> = seen.iter().filter_map(|one| one.change).collect();
+        let disks: Vec<_> = seen.iter().flat_map(|one| one.disks.iter().copied()).collect();
+        let mut others = procedure_metrics(episode.state_bytes().is_some(), &changes);
+        others.extend(transfer_floor(episode.state_bytes(), bandwidth));
+        others.extend(
+            unrecovered.iter().min().map(|&ns| {
+                Metric::measured(metric::UNRECOVERED_NS, ns as f64, None, unrecovered.len() as u64)
+            }),
+        );
+        let rotating = seen.iter().filter(|one| one.leader_rotates).count();
+        others.extend((rotating > 0).then(|| {
+            Metric::measured(
+                metric::LEADER_ROTATES_SHARE,
+                rotating as f64 / seen.len() as f64,
+                None,
+                seen.len() as u64,
+            )
+        }));
+        if !of_reads.is_empty() {
+            others.extend(read_metrics(&of_reads, seed));
+        }
+        if episode.load.clock == Clock::Real {
+            let mut metrics = fault_metrics(&cycles, self.is_tolerated(), seed);
+            metrics.extend(availability_metrics(&served));
+            metrics.extend(others);
+            let gap = consensus_bench_stats::median(&mut self.each(|cycle| Some(cycle.gap_before_ns)));
+            metrics
+                .extend(gap.map(|ns| Metric::measured(metric::GAP_BEFORE_NS, ns, None, seen.len() as u64)));
+            metrics
+                .extend(succession_metrics(&seen.iter().map(|one| one.succession).collect::<Vec<_>>(), seed));
+            if matches!(episode.events[..], [event] if event.kind == EventKind::Fault(FaultKind::Crash)) {
+                metrics.extend(restart_metric(&seen.iter().map(|one| one.marks.clone()).collect::<Vec<_>>()));
+            }
+            metrics.extend(disk_metrics(&disks, seed));
+            return metrics;
+        }
+        let mut metrics = virtual_fault_metrics(&cycles, self.is_tolerated());
+        if episode.faults().next().is_none() {
+            // A procedure has no end that the cluster waits for, so recovery metrics do not apply.
+            metrics.retain(|metric| {
+                metric.key.quantity().kind != Kind::Recovery
+                    && !metric.key.has_quantity_of(metric::RECOVERED_BEFORE_ITS_END)
+            });
+        }
+        metrics.extend(
+            others.iter().map(|metric| Metric { n: metric.n, ..Metric::exact(&metric.key, metric.value) }),
+        );
+        let calm = cycles.iter().map(|cycle| cycle.p99_before_ns).max().filter(|_| !changes.is_empty());
+        metrics.extend(calm.map(|ns| Metric::exact(metric::RESPONSE_NS_P99_BEFORE, ns as f64)));
+        metrics.extend(virtual_availability_metrics(&served));
+        metrics.extend(virtual_disk_metrics(&disks));
+        metrics.extend(self.recovery_costs());
+        metrics
+    }
+
+    /// Returns the costs of recovery, each as its maximum over the cycles.
+    fn recovery_costs(&self) -> impl Iterator<Item = Metric> {
+        let traffic = || self.work.iter().map(|(work, _)| work.traffic);
+        let worst = [
+            (metric::RESPONSE_NS_P99_AFTER, self.all.iter().filter_map(|cycle| cycle.p99_after_ns).max()),
+            (
+                metric::MESSAGES_PER_CYCLE,
+                traffic().map(|kinds| kinds.iter().map(|one| one.messages).sum()).max(),
+            ),
+            (metric::BYTES_PER_CYCLE, traffic().map(|kinds| kinds.iter().map(|one| one.bytes).sum()).max()),
+            (metric::MESSAGES_TO_DOWN, self.work.iter().map(|(_, to_down)| to_down.messages).max()),
+            (metric::BYTES_TO_DOWN, self.work.iter().map(|(_, to_down)| to_down.bytes).max()),
+        ];
+        worst.into_iter().filter_map(|(key, value)| Some(Metric::exact(key, value? as f64)))
+    }
+}
+
+/// Returns whether the cluster fell behind its load both before and after the events.
+fn is_overloaded(ends: &[RequestEnd], marks: &FaultMarks) -> bool {
+    let before = marks.calm_ns..marks.fault_ns;
+    let after = marks.ended_ns..marks.watched_ns;
+    (serves_too_few(ends, &before) || has_growing_queue(ends, &before)) && serves_too_few(ends, &after)
+}
+
+/// Returns whether many requests failed in a period, or far fewer were served than were due. The longest gap between two answers
+/// is excused, because a short period may end in a stall of the machine, or between two commits on slow links.
+fn serves_too_few(ends: &[RequestEnd], period: &Range<u64>) -> bool {
+    let ended: Vec<&RequestEnd> = ends.iter().filter(|one| period.contains(&one.ended_ns)).collect();
+    let answers = ended.iter().filter(|one| one.is_answered()).map(|one| one.ended_ns);
+    let times: Vec<u64> = [period.start].into_iter().chain(answers).chain([period.end]).collect();
+    let served = (times.len() - 2) as f64;
+    let gap_ns = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or(0);
+    let excused = gap_ns as f64 / period.end.saturating_sub(period.start).max(1) as f64;
+    let due = ends.iter().filter(|one| period.contains(&one.due_ns)).count() as f64;
+    let many_failed = ended.len() >= PARTS && served < MIN_SERVED_SHARE * ended.len() as f64;
+    many_failed || due >= MIN_DUE_REQUESTS && served < (MIN_SERVED_SHARE - excused) * due
+}
+
+/// Returns whether response times rose through all parts of a period. That shows a load slightly above the capacity long
+/// before any request fails.
+fn has_growing_queue(ends: &[RequestEnd], period: &Range<u64>) -> bool {
+    let ended: Vec<&RequestEnd> = ends.iter().filter(|one| period.contains(&one.ended_ns)).collect();
+    if ended.len() < PARTS {
+        return false;
+    }
+    let shortest_ns =
+        |part: &[&RequestEnd]| part.iter().map(|one| one.ended_ns.saturating_sub(one.due_ns)).min();
+    let waits_ns: Vec<u64> = ended.chunks(ended.len() / PARTS).take(PARTS).filter_map(shortest_ns).collect();
+    let least_rise_ns = MIN_EXCESS_LOAD * (period.end - period.start) as f64 / PARTS as f64;
+    waits_ns.windows(2).all(|pair| pair[1] as f64 > pair[0] as f64 + least_rise_ns)
+}
+
+fn p99_after(ends: &[RequestEnd], marks: &FaultMarks) -> Option<u64> {
+    p99_ns(&Tally::of(ends.iter().filter(|one| (marks.ended_ns..marks.watched_ns).contains(&one.due_ns))))
+}

@@ -1,0 +1,99 @@
+//! Open loops in virtual time at every offered rate of an exact scenario, each on its own cluster.
+
+use consensus_bench_data::escape::printable;
+use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome, ScenarioResult};
+use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Progress;
+use protocol_core::{Order, SimulationSpec};
+
+use super::cluster::VirtualCluster;
+use super::open_loop::VirtualOpenLoop;
+use super::usage::MachineUsage;
+use crate::job::Job;
+use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, remove_floor_ratios};
+use crate::reading::reads_bypass_log;
+use crate::runner::RunError;
+
+/// An open loop lasts at least this many idle response times. A shorter one is a burst, which shows no sustained rate.
+const MIN_RESPONSE_TIMES: f64 = 20.0;
+/// The memory to which the requests of a loop may grow for that, and that of a request beside its payload.
+const MAX_EXTENDED_BYTES: f64 = 100e6;
+const REQUEST_BYTES: f64 = 256.0;
+
+/// Adds a cell for each topology, size and rate to the results of the closed loops. `spec` returns the cluster for a
+/// topology and a size.
+pub(crate) fn run(
+    job: &Job,
+    plan: &ExactPlan,
+    progress: &Progress,
+    spec: impl Fn(&str, usize) -> Result<SimulationSpec, RunError>,
+    found: &mut ExactResult,
+    result: &mut ScenarioResult,
+) -> Result<(), RunError> {
+    for topology in &plan.topologies {
+        for &replicas in &plan.replicas {
+            for &rate_per_s in &plan.rates_per_s {
+                if interrupt::requested() {
+                    result.outcome = Outcome::Interrupted;
+                    return Ok(());
+                }
+                progress
+                    .step(&format!("{}, {replicas} replicas, {rate_per_s} requests/s", printable(topology)));
+                let spec = spec(topology, replicas)?;
+                let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.scenario.payload_bytes)?;
+                // Gossip may miss a replica, and then a closed loop would wait forever.
+                if job.protocol.descriptor().order != Order::Set {
+                    cluster.closed(1, plan.warm_up_commits.max(1))?;
+                }
+                let before = cluster.observe();
+                let usage_before = MachineUsage::read(cluster.simulation());
+                let fitting = MAX_EXTENDED_BYTES / (job.scenario.payload_bytes as f64 + REQUEST_BYTES);
+                let sustained = (MIN_RESPONSE_TIMES * cluster.idle_response_s() * rate_per_s).min(fitting);
+                let record = cluster.open(&VirtualOpenLoop {
+                    arrivals: job.scenario.arrivals,
+                    rate_per_s,
+                    duration_s: sustained.ceil().max(plan.commits as f64) / rate_per_s,
+                    timeout: job.scenario.timeout(),
+                    seed: job.scenario.seed,
+                    lateness: None,
+                });
+                let floors = (job.protocol.descriptor().floors)(replicas);
+                let after = cluster.observe();
+                let links = LinkTimes::of_spec(&spec, &floors, after.leader);
+                let mut metrics = exact_metrics(&ExactRecord {
+                    latencies: &record.latencies,
+                    before: &before,
+                    after: &after,
+                    virtual_ns: record.duration_ns,
+                    recovery_ns: None,
+                    heap: None,
+                    floors,
+                    one_way_ns: None,
+                });
+                if reads_bypass_log(&job.protocol.descriptor(), &spec.settings) {
+                    remove_floor_ratios(&mut metrics);
+                }
+                let usage = MachineUsage::read(cluster.simulation());
+                metrics.extend(usage.metrics_since(&usage_before, &job.scenario, record.counts().answered));
+                found.events += cluster.events();
+                found.cells.push(ExactCell {
+                    topology: topology.clone(),
+                    replicas,
+                    clients: 0,
+                    offered_per_s: Some(rate_per_s),
+                    commits: record.counts().answered,
+                    metrics,
+                    conduct: Some(conduct((&before, &after), &record.looks, spec.timing, links)),
+                });
+                result.safety.include(cluster.check_unless_behind()?);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Marks all metrics as wall-clock numbers, because they derive from costs that were measured on a machine's clock.
+pub(crate) fn mark_as_wall_clock(cells: &mut [ExactCell]) {
+    cells.iter_mut().flat_map(|cell| &mut cell.metrics).for_each(|metric| metric.class = Class::Wall);
+}

@@ -1,0 +1,99 @@
+//! The errors that prevent a verdict, and their exit codes.
+
+use std::path::PathBuf;
+
+use consensus_bench_compare::sides::PairError;
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::scenario::ScenarioError;
+use consensus_bench_explore::ExploreError;
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
+use consensus_bench_run::suite::SuiteError;
+use consensus_bench_store::{StoreError, exit_code_of};
+use thiserror::Error;
+
+use crate::instructions_error::InstructionsError;
+use crate::noise::NoiseError;
+use crate::options::{BASE, HEAD};
+use crate::source::SourceError;
+use consensus_bench_compare::policy::PolicyError;
+
+/// The reason why there is no report.
+#[derive(Debug, Error)]
+#[allow(missing_docs)]
+pub enum GateError {
+    /// The policy is not usable.
+    #[error(transparent)]
+    Policy(#[from] PolicyError),
+    /// A commit can't be checked out or built.
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    /// A protocol or scenario is not available.
+    #[error(transparent)]
+    Suite(#[from] SuiteError),
+    /// The policy names an unknown protocol.
+    #[error("{}: [targets]: {source}", path.display())]
+    PolicyProtocol { path: PathBuf, source: SuiteError },
+    /// A scenario of the policy is not available.
+    #[error(transparent)]
+    Scenario(#[from] ScenarioError),
+    /// A baseline is missing or unusable.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// A baseline file is missing or unusable.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// The noise file is unusable, or was measured on another machine.
+    #[error(transparent)]
+    Noise(#[from] NoiseError),
+    /// Schedules could not be run.
+    #[error(transparent)]
+    Explore(#[from] ExploreError),
+    /// Blocks could not be measured.
+    #[error(transparent)]
+    Pair(#[from] PairError),
+    /// Instructions can't be counted.
+    #[error(transparent)]
+    Instructions(#[from] InstructionsError),
+    /// Instructions of the base can't be counted.
+    #[error("{BASE}: {0}")]
+    InstructionsOfBase(InstructionsError),
+    /// The base's program can't produce counts.
+    #[error("the base's program can't produce counts: {0}")]
+    BaseCounts(String),
+    /// There is nothing to compare with.
+    #[error("{0}")]
+    NothingToCompare(String),
+    /// The gate was interrupted, so there is no verdict.
+    #[error("interrupted: there is no verdict")]
+    Interrupted,
+    /// A file operation failed.
+    #[error("{}: {source}", path.display())]
+    Io { path: PathBuf, source: std::io::Error },
+}
+
+impl GateError {
+    /// Returns the exit code, which distinguishes a usage error, a missing baseline and a failure.
+    pub(crate) fn exit_code(&self) -> u8 {
+        match self {
+            GateError::Policy(_)
+            | GateError::Suite(_)
+            | GateError::PolicyProtocol { .. }
+            | GateError::Scenario(_) => EXIT_USAGE,
+            GateError::Source(SourceError::NoCommit { .. } | SourceError::Dirty { .. }) => EXIT_USAGE,
+            GateError::Source(SourceError::Build { name, .. }) if name.starts_with(BASE) => EXIT_BASELINE,
+            GateError::NothingToCompare(_) | GateError::InstructionsOfBase(_) => EXIT_BASELINE,
+            GateError::Interrupted => EXIT_INTERRUPTED,
+            GateError::Store(error) => exit_code_of(error),
+            GateError::File(error) | GateError::Noise(NoiseError::File(error)) => exit_code_of_file(error),
+            GateError::Noise(NoiseError::OtherMachine { .. }) | GateError::BaseCounts(_) => EXIT_BASELINE,
+            GateError::Pair(
+                PairError::NoBlock { arm, .. }
+                | PairError::Unsafe { arm, .. }
+                | PairError::Failed { arm, .. },
+            ) if arm != HEAD => EXIT_BASELINE,
+            GateError::Pair(PairError::Interrupted) => EXIT_INTERRUPTED,
+            _ => EXIT_TOOL,
+        }
+    }
+}

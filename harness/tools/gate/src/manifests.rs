@@ -1,0 +1,52 @@
+//! Prepares the base and the head for protocols that a manifest describes. Each side is a copy of this program with the
+//! manifests of its commit.
+
+use std::path::Path;
+
+use consensus_bench_load::interrupt;
+use consensus_bench_process::named_manifests::{self, NamedManifest};
+use consensus_bench_run::manifests::read;
+
+use crate::source::{Repository, SourceError};
+
+/// Returns whether only manifests are judged, so that cargo has nothing to build.
+pub(crate) fn cover_all(protocols: &[String]) -> bool {
+    let named = named_manifests::all();
+    let is_named =
+        |name: &String| named.iter().any(|one| name.split([':', '+', '@']).next() == Some(&one.name));
+    !protocols.is_empty() && protocols.iter().all(is_named)
+}
+
+/// Builds the named manifests in the checkout of a commit at `top`. A manifest that the commit lacks is left out.
+pub(crate) fn build(
+    repository: &Repository,
+    top: &Path,
+    side: &str,
+) -> Result<Vec<NamedManifest>, SourceError> {
+    let mut built = Vec::new();
+    for named in named_manifests::all() {
+        let failed =
+            |why: String| SourceError::Build { name: side.into(), output: format!("{}: {why}", named.typed) };
+        let place = repository.place_of(&named.path);
+        if place.as_os_str().is_empty() {
+            return Err(failed(
+                "it is outside this repository; run the gate in the repository of the manifest".into(),
+            ));
+        }
+        let path = std::path::absolute(top.join(place)).map_err(|error| failed(error.to_string()))?;
+        if path.exists() {
+            read(&path).and_then(|located| located.build_until(&interrupt::requested)).map_err(failed)?;
+            built.push(NamedManifest { path, ..named });
+        }
+    }
+    Ok(built)
+}
+
+/// Makes a copy of this program use these manifests instead of the named ones.
+pub(crate) fn write_beside(program: &Path, manifests: &[NamedManifest]) -> Result<(), SourceError> {
+    let path = named_manifests::file_beside(program);
+    let written = serde_json::to_vec(manifests)
+        .map_err(std::io::Error::other)
+        .and_then(|text| std::fs::write(&path, text));
+    written.map_err(|source| SourceError::Io { path, source })
+}

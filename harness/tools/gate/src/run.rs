@@ -1,0 +1,312 @@
+//! Runs the tiers in order, and assembles the report.
+
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use consensus_bench_compare::stages::allow_trades;
+use consensus_bench_data::scenario::{Scenario, Work};
+use consensus_bench_explore::{FINDINGS, Hang};
+use consensus_bench_load::interrupt;
+use consensus_bench_owned::Temporary;
+use consensus_bench_process::exit::EXIT_BASELINE;
+use consensus_bench_run::admission::jobs_of;
+use consensus_bench_run::job::Limits;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_run::workloads::COUNTS;
+use consensus_bench_store::Store;
+
+use crate::accepted;
+use crate::accepted::Acceptances;
+use crate::counting::counted_scenarios;
+use crate::declared;
+use crate::error::GateError;
+use crate::hand_over::HeadBuild;
+use crate::options::{BASE, GateOptions, HEAD};
+use crate::record::{EXACT_PATH, has_no_counts};
+use crate::schedule_files::hang_finding;
+use crate::sides::{BuiltPrograms, Checkouts, io_error};
+use crate::tiers::{Gate, empty_report, is_certain_violation, not_run, unfinished};
+use consensus_bench_compare::policy::{PolicyError, metric_names, project_folder};
+use consensus_bench_compare::verdict::{
+    GateVerdict, Report, SideDescription, Tier, TierReport, TierStatus, VerdictEffect, gate_verdict,
+    same_program_finding, split_row, with_verdict_required,
+};
+
+const UNBUILT_REASON: &str = "the sources have changed, but the head's program is the base's; if the change needs a cargo feature, add \
+    that to `arguments` in [build] of the policy";
+
+/// The way in which the running program ends its part of a gate.
+pub(crate) enum Ended {
+    Judged(Box<Report>),
+    /// Another program is the head's build, and must judge.
+    NotHead(HeadBuild),
+}
+
+/// Runs the gate like [`run_gate`] if the running program is the head's build, and otherwise builds the head.
+pub(crate) fn run_gate_as_head(
+    suite: &Suite,
+    store: &Store,
+    options: &GateOptions,
+    progress: impl Fn(&str) + Sync,
+) -> Result<Ended, GateError> {
+    let mut sides = Checkouts::find(store, options)?;
+    Ok(match HeadBuild::unless_running(&mut sides, options, &progress)? {
+        Some(head) => Ended::NotHead(head),
+        None => Ended::Judged(run_tiers(suite, store, options, sides, progress)?.into()),
+    })
+}
+
+fn run_tiers(
+    suite: &Suite,
+    store: &Store,
+    options: &GateOptions,
+    sides: Checkouts<'_>,
+    progress: impl Fn(&str) + Sync,
+) -> Result<Report, GateError> {
+    check_policy(suite, store, options)?;
+    let names: Vec<_> = suite.all().iter().map(|registration| registration.name.as_str()).collect();
+    let suite = &suite.select(&options.protocols)?;
+    let sides = sides.with_working_build();
+    let edits = declared::edits(&sides.commits, options);
+    let mut strict = declared::under_both_policies(&sides.commits, options);
+    strict.counts_of_base |= sides.commits.base.is_some()
+        && has_no_counts(store)
+        && sides.commits.file_before_change(EXACT_PATH).is_none();
+    let mut gate = Gate::with_sides(suite, store, &strict, sides);
+    let of_base = gate.sides.commits.file_before_change(accepted::FILE);
+    gate.accepted = Acceptances::read(&project_folder(store), of_base.as_deref(), &names)?;
+    gate.all_protocols = names.iter().map(ToString::to_string).collect();
+    gate.sides.notes.append(&mut gate.accepted.notes);
+    gate.restrict_to_reached();
+    gate.sides.notes.extend(options.policy.ignored_placement_notes());
+    gate.sides.notes.extend(options.policy.note_on_dropped_rules(&options.tiers));
+    let mut tiers = Vec::new();
+    let is_same_code = gate.is_same_code();
+    for &tier in &options.tiers {
+        if let Some(reason) = reason_to_skip(tier, &tiers, is_same_code).filter(|_| !options.tiers_named) {
+            tiers.push(not_run(tier, reason, false));
+            continue;
+        }
+        progress(tier.name());
+        let started = Instant::now();
+        let built_for = gate.time.building;
+        let ended = gate.run_tier(tier, &progress);
+        // A step that Ctrl-C interrupted must not be reported as a missing row or a failed build.
+        if interrupt::requested() {
+            let mut findings = ended.map(|report| report.findings).unwrap_or_default();
+            findings.retain(is_certain_violation);
+            let report = TierReport { judged: findings.len(), findings, ..empty_report(tier) };
+            tiers.push(unfinished(report, "interrupted"));
+            match gate_verdict(&tiers) {
+                GateVerdict::Unsafe => break,
+                _ => return Err(GateError::Interrupted),
+            }
+        }
+        let report = match ended {
+            Err(error) if options.tiers.len() > 1 || !options.policy.runs(tier) => {
+                failure_report(tier, &error)
+            }
+            ended => ended?,
+        };
+        let seconds = started.elapsed().saturating_sub(gate.time.building - built_for).as_secs_f64();
+        tiers.push(TierReport { seconds, ..declared::excuse(report, &strict.policy, &options.policy) });
+        allow_trades(&mut tiers, &strict.policy);
+    }
+    if let Some(first) = tiers.first_mut() {
+        first.findings.extend(edits);
+    }
+    if let Some(of_costs) = tiers.iter_mut().find(|one| !matches!(one.tier, Tier::Safety | Tier::Targets))
+        && gate.sides.has_unbuilt_change()
+    {
+        of_costs.findings.push(same_program_finding(UNBUILT_REASON.into()));
+    }
+    if let seconds @ 1.. = gate.time.building.as_secs() {
+        gate.sides.notes.push(format!(
+            "the builds took {seconds} s, which count neither in the tiers' times nor in their limit"
+        ));
+    }
+    if is_same_code && gate_verdict(&tiers) == GateVerdict::Unsafe {
+        gate.sides
+            .notes
+            .push("only comments and documents have changed, so the base has this violation too".into());
+    }
+    gate.note_rules_without_effect(&tiers);
+    let (mut advice, entry) = gate.accepted.advice(&tiers, &names);
+    advice.extend(gate.sides.note_on_folder());
+    let commits = &gate.sides.commits;
+    let report =
+        gate_report(options, tiers, commits.describe_base(), commits.describe_head(), gate.sides.notes);
+    Ok(Report { advice, entry, ..report })
+}
+
+/// Returns the report of a gate that ends because a replica hangs. It blocks regardless of the policy, because nothing
+/// else is judged. `commit` is the head's.
+pub(crate) fn hang_report(
+    hang: &Hang,
+    store: &Store,
+    options: &GateOptions,
+    commit: Option<String>,
+) -> Report {
+    let findings = Vec::from_iter(hang_finding(hang, &store.home.join(FINDINGS), VerdictEffect::Block));
+    let base = options.base.clone().map(|name| SideDescription { name, commit: None });
+    let head = SideDescription { name: HEAD.into(), commit };
+    let notes =
+        vec!["a hanging replica cannot be stopped, so the gate exited and has no other results".into()];
+    gate_report(
+        options,
+        vec![TierReport { judged: 1, findings, ..empty_report(Tier::Safety) }],
+        base,
+        head,
+        notes,
+    )
+}
+
+/// Returns the reason why a tier need not run, or `None` if it must. A cost that blocks does not stop the tiers
+/// that judge other costs, because they may show what the change gains in return.
+fn reason_to_skip(tier: Tier, earlier: &[TierReport], is_same_code: bool) -> Option<String> {
+    let verdict = gate_verdict(earlier);
+    if verdict == GateVerdict::Unsafe || verdict == GateVerdict::Regression && tier == Tier::Targets {
+        return Some("an earlier tier blocks the change; `--tier` runs the named tiers in any case".into());
+    }
+    let is_measured = !matches!(tier, Tier::Safety | Tier::Exact);
+    (is_same_code && is_measured).then(|| "only comments and documents have changed".into())
+}
+
+/// Two programs that are already built.
+#[derive(Clone, Debug)]
+pub struct Programs {
+    /// The program to compare with.
+    pub base: PathBuf,
+    /// The changed program.
+    pub head: PathBuf,
+}
+
+impl Programs {
+    /// Copies the programs to paths of equal length in a temporary folder.
+    pub(crate) fn copied(&self) -> Result<(Temporary, BuiltPrograms), GateError> {
+        let folder = Temporary::folder().map_err(|source| io_error("folder for programs", source))?;
+        let copy = |from: &Path, name: &str| {
+            let to = folder.path().join(name);
+            std::fs::copy(from, &to).map(|_| to).map_err(|source| io_error(from, source))
+        };
+        let built = BuiltPrograms { base: copy(&self.base, BASE)?, head: copy(&self.head, HEAD)? };
+        Ok((folder, built))
+    }
+}
+
+fn side(path: &Path) -> SideDescription {
+    SideDescription { name: path.display().to_string(), commit: None }
+}
+
+/// Runs the tiers of `options` on programs that are already built. Only the tiers that judge costs use these programs.
+pub fn judge_built(
+    suite: &Suite,
+    store: &Store,
+    options: &GateOptions,
+    programs: &Programs,
+    progress: impl Fn(&str) + Sync,
+) -> Result<Report, GateError> {
+    let (_folder, built) = programs.copied()?;
+    let suite = &suite.select(&options.protocols)?;
+    let options = &GateOptions { counts_of_base: true, ..options.clone() };
+    let names: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
+    let mut gate = Gate::from_programs(suite, store, options, built);
+    gate.reached = Some(names.iter().map(ToString::to_string).collect());
+    let mut tiers = Vec::new();
+    for &tier in &options.tiers {
+        let started = Instant::now();
+        let report = gate.run_tier(tier, &progress)?;
+        tiers.push(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
+    }
+    allow_trades(&mut tiers, &options.policy);
+    let (advice, entry) = gate.accepted.advice(&tiers, &names);
+    let report =
+        gate_report(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes);
+    Ok(Report { advice, entry, ..report })
+}
+
+fn gate_report(
+    options: &GateOptions,
+    tiers: Vec<TierReport>,
+    base: Option<SideDescription>,
+    head: SideDescription,
+    notes: Vec<String>,
+) -> Report {
+    // A gate that judged nothing must not pass.
+    let tiers = match tiers.iter().any(|tier| tier.judged > 0) {
+        true => tiers,
+        false => tiers.into_iter().map(with_verdict_required).collect(),
+    };
+    Report { notes, reproduce: options.reproduce.clone(), ..Report::new(base, head, tiers) }
+        .with_own_commands()
+}
+
+/// Refuses a policy with unknown names. This runs before minutes of judging, and before unselected protocols are
+/// removed from the suite.
+pub(crate) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) -> Result<(), GateError> {
+    let policy = &options.policy;
+    let path = &options.policy_path;
+    let names: Vec<&str> = suite.all().iter().map(|registration| registration.name.as_str()).collect();
+    policy.check_protocols(path, &names)?;
+    let runs = |tier: Tier| options.tiers.contains(&tier) && policy.runs(tier);
+    if runs(Tier::Targets) {
+        let scenarios = policy.scenarios_named(&policy.targets.scenarios)?;
+        let suite = suite
+            .select(&policy.targets.protocols)
+            .map_err(|source| GateError::PolicyProtocol { path: path.clone(), source })?;
+        // The tier itself reports jobs that can't run.
+        if let Ok(jobs) = jobs_of(&suite, &scenarios, Limits::default()) {
+            policy.check_targets(path, &jobs)?;
+        }
+    }
+    if runs(Tier::Exact) {
+        let scenarios = counted_scenarios(policy)?;
+        if let Some(scenario) = scenarios.iter().find(|plan| !has_reproducible_counts(&plan.work)) {
+            let reason = format!(
+                "[exact]: `{}` runs in real time or with measured costs, so its counts are not reproducible: list it \
+                 in [targets]",
+                scenario.name
+            );
+            return Err(PolicyError::NotUnderstood { path: path.clone(), reason }.into());
+        }
+        // The tier itself reports an unreadable baseline, and checks the rules for a custom scenario that is not
+        // committed yet.
+        if let (false, Ok(committed)) = (options.counts_of_base, store.exact_baseline()) {
+            let own = policy.files_of_scenarios()?;
+            let is_new = |scenario: &Scenario| {
+                !committed.rows().any(|row| split_row(row).0 == scenario.name)
+                    && own.contains_key(&scenario.name)
+            };
+            if !scenarios.iter().any(is_new) {
+                let workloads = policy.listed_workloads()?;
+                let rows: Vec<String> =
+                    names.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();
+                let of_workloads = rows.iter().flat_map(|row| COUNTS.map(|key| (row.as_str(), key.name())));
+                policy.check_names(path, Tier::Exact, committed.metrics().chain(of_workloads))?;
+            }
+        }
+    }
+    if runs(Tier::Paired) {
+        let known = metric_names(&policy.all_benchmarks()?, &names);
+        let timed = known.iter().filter(|(tier, ..)| *tier == Tier::Paired);
+        policy.check_names(
+            path,
+            Tier::Paired,
+            timed.map(|(_, row, metric)| (row.as_str(), metric.as_str())),
+        )?;
+    }
+    Ok(())
+}
+
+/// Returns whether the work has the same counts in every run.
+fn has_reproducible_counts(work: &Work) -> bool {
+    match work {
+        Work::Exact(plan) => !plan.costs.is_calibrated(),
+        work => work.is_virtual(),
+    }
+}
+
+fn failure_report(tier: Tier, error: &GateError) -> TierReport {
+    let of_baseline = error.exit_code() == EXIT_BASELINE;
+    TierReport { status: TierStatus::Failed { reason: error.to_string(), of_baseline }, ..empty_report(tier) }
+}
