@@ -111,6 +111,7 @@ runs:
         echo "artifact=consensus-bench-$(tr -cs '[:alnum:]' - <<<"$CONSENSUS_BENCH_PACKAGE $FOLDER $TIERS $SHARD")report" >> "$GITHUB_OUTPUT"
         echo "$NUMBER" > "$REPORT/pull-request"
         options=(--write "markdown=$REPORT/comment.md" --write "junit=$REPORT/junit.xml" --write "json=$REPORT/gate.json")
+        options+=(--write "html=$REPORT/report.html")
         [[ -z $TIERS ]] || options+=(--tier "$TIERS")
         [[ -z $SHARD ]] || options+=(--shard "$SHARD")
         [[ $STRICT != true ]] || options+=(--strict)

@@ -5,6 +5,7 @@
 
 use std::hint::black_box;
 
+use consensus_bench_callgrind::C_LIBRARY;
 use consensus_bench_instructions::Routine;
 // The macros refer to the crate by this name.
 use iai_callgrind as gungraun;
@@ -47,6 +48,6 @@ library_benchmark_group!(name = counts, benchmarks = workload);
 
 // Cache simulation takes time, and its results are not stable.
 main!(
-    config = LibraryBenchmarkConfig::default().tool(Callgrind::with_args(["--cache-sim=no"]));
+    config = LibraryBenchmarkConfig::default().env(C_LIBRARY.0, C_LIBRARY.1).tool(Callgrind::with_args(["--cache-sim=no"]));
     library_benchmark_groups = counts
 );

@@ -4,6 +4,7 @@
 #![expect(missing_docs, reason = "gungraun's macros write no documentation")]
 
 use consensus_bench::bench::PROTOCOLS_VARIABLE;
+use consensus_bench_callgrind::C_LIBRARY;
 use consensus_bench_run::families;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::{METERED_FUNCTION, PATHS, Workload, WorkloadOutcome};
@@ -43,7 +44,7 @@ fn workload((workload, protocol): (Workload, Registration)) {
 library_benchmark_group!(name = paths, benchmarks = workload);
 
 main!(
-    config = LibraryBenchmarkConfig::default()
+    config = LibraryBenchmarkConfig::default().env(C_LIBRARY.0, C_LIBRARY.1)
         .pass_through_env(PROTOCOLS_VARIABLE)
         .tool(Callgrind::with_args(["--cache-sim=no"]).entry_point(EntryPoint::Custom(format!("*{METERED_FUNCTION}*"))));
     library_benchmark_groups = paths

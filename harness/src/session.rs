@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-pub(crate) use baseline::{COMPARISON_PAGE, check_policy, fails_by_variable};
+pub(crate) use baseline::{check_policy, fails_by_variable};
 use consensus_bench_compare::pairing::RuleOverrides;
 use consensus_bench_compare::timings::fresh_life::run_with_fresh_lives;
 use consensus_bench_data::analysis::analysis_of;
@@ -132,8 +132,6 @@ pub struct Session {
     has_regressed: bool,
     /// Whether the rows are measured only for baselines, and so get neither tables nor a summary.
     hides_rows: bool,
-    /// Whether a comparison without any verdict is a failure.
-    needs_a_verdict: bool,
     /// The knobs to double. Every row is run again for each knob.
     knobs: Vec<Knob>,
     /// The state of the overview, or `None` in other runs.
@@ -209,7 +207,6 @@ impl Session {
             fails_on_regression: false,
             has_regressed: false,
             hides_rows: false,
-            needs_a_verdict: false,
             knobs: Vec::new(),
             overview: None,
             shown_rows: 0,

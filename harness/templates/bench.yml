@@ -49,8 +49,16 @@ jobs:
           # After a forced push no branch has the former commit, and the gate judges what needs no base. Any other event needs its base.
           git cat-file -e "$BASE^{commit}" 2>/dev/null || git fetch --no-tags origin "$BASE" ||
             [[ $GITHUB_EVENT_NAME != push ]] || BASE=0000000000000000000000000000000000000000
+          # The gate is a part of the head, and so can't report that the head does not build.
+          if ! CARGO_TERM_COLOR=never cargo consensus-bench --version 2>"$RUNNER_TEMP/build.log"; then
+            cat "$RUNNER_TEMP/build.log"
+            { printf '<!-- consensus-bench gate -->\n## Blocked: the head does not build\n\n'
+              grep -m1 -A12 '^error' "$RUNNER_TEMP/build.log" | sed '/^$/Q; s/^/    /'
+            } | tee "$REPORT/comment.md" >> "$GITHUB_STEP_SUMMARY"
+            exit 1
+          fi
           cargo consensus-bench gate --base "$BASE" \
-            --write "markdown=$REPORT/comment.md" --write "markdown=$GITHUB_STEP_SUMMARY"
+            --write "markdown=$REPORT/comment.md" --write "html=$REPORT/report.html" --write "markdown=$GITHUB_STEP_SUMMARY"
       - name: Build this commit as the base of later pull requests
         if: ${{ !cancelled() && github.event_name == 'push' }}
         working-directory: PLACE

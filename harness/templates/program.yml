@@ -54,7 +54,7 @@ jobs:
           git cat-file -e "$BASE^{commit}" 2>/dev/null || git fetch --no-tags origin "$BASE" ||
             [[ $GITHUB_EVENT_NAME != push ]] || BASE=0000000000000000000000000000000000000000
           consensus-bench gate --protocol ./protocol.toml --base "$BASE" \
-            --write "markdown=$REPORT/comment.md" --write "markdown=$GITHUB_STEP_SUMMARY"
+            --write "markdown=$REPORT/comment.md" --write "html=$REPORT/report.html" --write "markdown=$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v7
         if: always()
         with:

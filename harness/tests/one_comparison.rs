@@ -1,5 +1,5 @@
 //! Tests that `--baseline`, `compare`, the gate and `prove` give one change the same findings, and that every name which
-//! they print can be typed.
+//! they print can be typed. None of them passes if a step of it fails.
 //!
 //! This test is also the program of both sides. They differ in the settings of the reference protocol, whose costs are
 //! known, and the workspace's own program only starts one of them.
@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 use consensus_bench::suite::Suite;
 use consensus_bench::{bench, cli};
-use consensus_bench_compare::benchmark::LOOPS;
 use consensus_bench_load::reference::{KEPT, Reference};
 use serde_json::Value;
 
@@ -22,6 +21,8 @@ include!("../../protocols/consensus-bench-protocol/example.rs");
 /// The variable that makes this program a side, and the variable of a side's child processes.
 const SIDE: &str = "SIDE";
 const CHILD: &str = consensus_bench_process::child::VARIABLE;
+/// The file whose text kills each child that has it in its request.
+const KILL_FILE: &str = "target/kill";
 /// The setting of the side that fails with five replicas, and violates a guarantee with thirteen.
 const KEPT_IF_BROKEN: f64 = 257.0;
 /// No timing decides anything here: CPU times have a wide tolerance, and the others are ignored.
@@ -105,7 +106,7 @@ type Verdicts = BTreeMap<String, (f64, String)>;
 struct Workspace(tempfile::TempDir);
 
 impl Workspace {
-    fn new() -> Workspace {
+    fn new(head: &str) -> Workspace {
         let at = Workspace(tempfile::tempdir().unwrap());
         at.write("Cargo.toml", MANIFEST);
         at.write("conformance/Cargo.toml", "package = { name = 'protocol-conformance', edition = '2024' }");
@@ -116,7 +117,7 @@ impl Workspace {
         at.tool("git init --quiet --initial-branch main");
         at.commit("base");
         at.tool("git checkout --quiet -b change");
-        at.commit("head");
+        at.commit(head);
         at
     }
 
@@ -160,18 +161,24 @@ impl Workspace {
         self.tool("git -c user.name=a -c user.email=a@example.org commit --quiet --message x");
     }
 
-    /// Runs a side, checks its exit code, and returns its output and its errors.
-    fn call(&self, side: &str, arguments: &str, code: i32) -> [String; 2] {
-        let mut program = process::Command::new(self.path("target").join(side));
-        program
-            .args(arguments.split(' '))
-            .current_dir(&self.0)
-            .env("PWD", self.0.path())
-            .env_remove("CARGO_MANIFEST_DIR");
-        program
+    /// Returns the command that starts a program in the workspace.
+    fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> process::Command {
+        let mut command = process::Command::new(program);
+        command.current_dir(&self.0).env("PWD", self.0.path()).env_remove("CARGO_MANIFEST_DIR");
+        command
             .env("CONSENSUS_BENCH_HOME", self.path("target/home"))
             .env("CRITERION_HOME", self.path("target/criterion"));
-        let output = program.env("CONSENSUS_BENCH_FAIL_ON_REGRESSION", "1").output().unwrap();
+        command
+    }
+
+    /// Runs a side, checks its exit code, and returns its output and its errors.
+    fn call(&self, side: &str, arguments: &str, code: i32) -> [String; 2] {
+        let mut program = self.command(self.path("target").join(side));
+        let output = program
+            .args(arguments.split(' '))
+            .env("CONSENSUS_BENCH_FAIL_ON_REGRESSION", "1")
+            .output()
+            .unwrap();
         let printed = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
         assert_eq!(output.status.code(), Some(code), "{arguments}:\n{}", printed.concat());
         printed
@@ -223,13 +230,12 @@ fn all_four_commands_agree(at: &Workspace) {
     assert_eq!(of_gate["with_log/known flushes_in_sequence"], (0.25, "improved".into()));
     assert_eq!(of_gate["small_writes/known held_heap_bytes"], (0.125, "regressed".into()));
     assert_eq!(of_gate["small_writes/known total_flushes"], (0.02, "improved".into()));
-    assert_eq!(of_gate["over_tcp/known cpu_ns_per_commit"].0, 0.95);
+    let named = at.verdicts("compare target/base target/head --scenario small_writes,over_tcp");
+    assert_eq!(named["over_tcp/known cpu_ns_per_commit"].0, 0.95);
     assert!(!of_gate.contains_key("wide_area/known total_flushes"));
     let benchmarks: BTreeSet<&str> = of_gate.keys().filter_map(|name| name.split('/').next()).collect();
-    assert_eq!(
-        benchmarks,
-        LOOPS.iter().map(|one| one.name).chain(["small_writes", "wide_area", "mine"]).collect()
-    );
+    // The loss of held heap has ended the comparison, except where it could cost far more.
+    assert_eq!(benchmarks, ["commit", "long_life", "mine", "small_writes", "wide_area", "with_log"].into());
 
     assert_eq!(at.verdicts("prove --protocol known --base main --seeds 1"), of_gate);
     assert_eq!(at.verdicts("compare target/base target/head"), of_gate);
@@ -340,10 +346,78 @@ fn a_broken_policy_is_refused_before_any_measurement(at: &Workspace) {
     }
 }
 
+/// Makes each step fail in turn, in comparisons that pass otherwise, and without `--fail-on-regression`.
+fn no_command_passes_if_a_step_fails() {
+    let at = Workspace::new("better");
+    at.call("base", "run --quiet --scenario idle --save-baseline before", 0);
+    let commands = [
+        "--bench --baseline before",
+        "compare target/base target/better",
+        "gate --base main --tier exact,instructions,paired",
+        "prove --protocol known --base main --seeds 1",
+    ];
+    // `script` starts its arguments under the fault.
+    let check = |fault: &str, script: &str| {
+        for command in commands {
+            let output = at
+                .command("sh")
+                .args(["-c", script, "sh", "target/better"])
+                .args(command.split(' '))
+                .output()
+                .unwrap();
+            let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            let says_pass =
+                printed.lines().any(|line| line.starts_with("Passed") || line.starts_with("Proven"));
+            assert_eq!(
+                [says_pass, output.status.success()],
+                [fault == "none"; 2],
+                "{fault}: {command}:\n{printed}"
+            );
+        }
+    };
+    let plain = r#"exec "$@""#;
+    check("none", plain);
+    for request in ["seeds", "block", "workloads"] {
+        at.write(KILL_FILE, &format!("\"part\":\"{request}\""));
+        check(&format!("a child is killed in `{request}`"), plain);
+    }
+    fs::remove_file(at.path(KILL_FILE)).unwrap();
+    check("no room", r#"trap '' XFSZ; ulimit -f 1000; exec "$@""#);
+    let read_only =
+        r#"exec unshare -rm sh -c 'mount --bind -o ro target/home target/home && exec "$@"' sh "$@""#;
+    if at.command("sh").args(["-c", read_only, "sh", "true"]).output().unwrap().status.success() {
+        check("a read-only home", read_only);
+    }
+
+    at.write("ci/policy.toml", &POLICY.replace("instructions.effect = \"ignore\"", ""));
+    at.commit("better");
+    at.write("target/tools/valgrind", "#!/bin/sh\nexit 1\n");
+    check("a broken tool", r#"chmod +x target/tools/valgrind; PATH=$PWD/target/tools:$PATH exec "$@""#);
+    check("a removed base", r#"rm -rf target/base target/home/programs; git branch -D main; exec "$@""#);
+}
+
+/// Ends this child as the kernel would if its request has `text`, and otherwise lets another process answer.
+fn die_or_forward(text: &str) -> ExitCode {
+    let request = std::io::read_to_string(std::io::stdin()).unwrap();
+    if request.contains(text) {
+        process::Command::new("kill").args(["-9", &process::id().to_string()]).status().unwrap();
+    }
+    let mut other = process::Command::new(std::env::current_exe().unwrap());
+    let mut other = other.env(KILL_FILE, "spared").stdin(process::Stdio::piped()).spawn().unwrap();
+    std::io::Write::write_all(&mut other.stdin.take().unwrap(), request.as_bytes()).unwrap();
+    ExitCode::from(other.wait().unwrap().code().unwrap_or(1) as u8)
+}
+
 fn main() -> ExitCode {
+    if let (Some(_), None, Ok(text)) =
+        (std::env::var_os(CHILD), std::env::var_os(KILL_FILE), fs::read_to_string(KILL_FILE))
+    {
+        return die_or_forward(&text);
+    }
     if [SIDE, CHILD].iter().any(|name| std::env::var_os(name).is_some()) {
         let values = match std::env::var(SIDE).as_deref() {
             Ok("head") => [1.0, 256.0],
+            Ok("better") => [1.0, 1.0],
             Ok("broken") => [1.0, KEPT_IF_BROKEN],
             _ => [2.0, 1.0],
         };
@@ -361,12 +435,13 @@ fn main() -> ExitCode {
     if !skip::is_selected("one_comparison") {
         return ExitCode::SUCCESS;
     }
-    let at = Workspace::new();
+    let at = Workspace::new("head");
     at.call("base", "run --quiet --scenario idle --save-baseline before", 0);
     all_four_commands_agree(&at);
     every_name_can_be_typed(&at);
     criterion_targets_follow_the_rules_of_baselines(&at);
     a_gain_a_loss_a_violation_and_a_failure_get_one_decision(&at);
     a_broken_policy_is_refused_before_any_measurement(&at);
+    no_command_passes_if_a_step_fails();
     ExitCode::SUCCESS
 }

@@ -153,7 +153,8 @@ impl Case {
                 && line.contains("panic: the cause")
                 && line.contains("the last line")
         };
-        assert!(printed.lines().any(names_the_cause), "{printed}");
+        // A report wraps its lines.
+        assert!(printed.replace("\n  ", " ").lines().any(names_the_cause), "{printed}");
         assert!(printed.len() < 20_000 && !printed.contains(['\u{1b}', '\u{7}']), "{printed:?}");
         // A child that fails is neither a success, nor a violation, nor a panic of the harness.
         assert!(matches!(self.command.wait().unwrap().code(), Some(1 | 2 | 5)), "{printed}");

@@ -244,7 +244,9 @@ fn a_run_is_saved_compared_and_listed() {
         "{said}"
     );
     assert!(place.says("compare before latest --verbose").contains("throughput_per_s"));
-    let comparison = place.json("compare before latest --format json --budget 0s");
+    let unmeasured = place.run("compare before latest --format json --budget 0s");
+    assert_eq!(unmeasured.status.code(), Some(5), "nothing was judged");
+    let comparison: serde_json::Value = serde_json::from_slice(&unmeasured.stdout).unwrap();
     assert_eq!(comparison["rows"].as_array().unwrap().len(), 1);
     let apart = place.run("run -q --file scenarios.toml --scenario brief --protocol pbft --baseline before");
     assert_eq!(apart.status.code(), Some(5), "nothing was compared: {}", text(&apart.stdout));

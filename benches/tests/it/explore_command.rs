@@ -160,7 +160,7 @@ fn the_story_of_a_stale_read_ends_with_that_read() {
 
 #[test]
 fn the_stale_lease_of_the_comparison_needs_only_a_partition() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/comparison/stale-lease.schedule");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../ci/studies/comparison/stale-lease.schedule");
     let replay = |flags: &str| {
         text(&Place::new().command(&format!("explore {flags} --replay")).arg(file).output().unwrap().stdout)
     };

@@ -48,7 +48,7 @@ fn gate_passes_only_if_counts_match_the_committed_ones() {
 
 #[test]
 fn declared_count_change_is_reported_and_passes() {
-    let repository = Repository::new();
+    let repository = Repository::buildable();
     let now = repository.read("baselines/exact.json");
     let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 4";
     repository.write("baselines/exact.json", &now.replace(metric, &metric.replace('4', "3")));
@@ -271,7 +271,7 @@ fn missing_valgrind_is_a_note_unless_the_tier_is_required() {
         let arguments = format!("gate --protocol raft-rs --policy other.toml {arguments}");
         reported(&repository.command(&arguments).env("PATH", &programs).output().unwrap())
     };
-    let without_verdict = "Blocked for lack of a verdict: the tier instructions had nothing to judge by";
+    let without_verdict = "No verdict: the tier instructions had nothing to judge by";
     for (arguments, code, begins) in [
         ("--strict --tier instructions", 5, without_verdict),
         ("--tier instructions", 5, without_verdict),
@@ -403,9 +403,9 @@ fn a_base_that_lacks_a_scenario_is_compared_without_it() {
     let repository = Repository::new();
     // The base's program has no built-in scenarios.
     let program = forwarding(
-        r#"if !is_asked && arguments[0] == "list" && !arguments.contains(&"--file".to_string()) {
-            return println!("{{\"scenarios\": []}}");
-        }"#,
+        r##"if !is_asked && arguments[0] == "list" && !arguments.contains(&"--file".to_string()) {
+            return println!("{}", r#"{"scenarios": [], "protocols": [{"name": "raft-rs", "closed_loop": true, "settings": {}}]}"#);
+        }"##,
     );
     repository.write("Cargo.toml", "[package]\nname = \"own\"\nedition = \"2024\"\n[workspace]\n");
     repository.write("Cargo.lock", "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.0\"\n");
@@ -496,7 +496,7 @@ fn programs_are_measured_against_each_other() {
 
     let nothing = repository.run(&format!("compare /bin/false {program} --protocol raft-rs"));
     assert_eq!(nothing.status.code(), Some(5), "{}", text(&nothing.stderr));
-    assert!(text(&nothing.stderr).starts_with("error: base: its program can't measure this kind of block"));
+    assert!(text(&nothing.stderr).starts_with("error: the base can't be run: "), "{}", text(&nothing.stderr));
     assert_eq!(repository.run(&format!("compare /nowhere {program}")).status.code(), Some(2));
 }
 

@@ -26,11 +26,11 @@ fn missing_or_changed_program_is_reported_and_numbers_remain() {
 
     let compared = |code: i32, reason: &str| {
         let compared = place.run("compare before latest");
-        let said = text(&compared.stdout);
+        let said = text(&compared.stdout).replace("\n  ", " ");
         assert_eq!(compared.status.code(), Some(code), "{said}");
         let lines = said.lines().filter(|line| line.contains(reason)).count();
         assert_eq!(lines, 1, "{reason}: {said}");
-        assert!(said.contains("lack of a verdict: `before` is incomplete or unusable"), "{said}");
+        assert!(said.starts_with("No verdict: brief/raft-rs could not be judged"), "{said}");
         assert!(text(&place.run("compare before latest --verbose").stdout).contains("throughput_per_s"));
     };
     std::fs::write(program, &whole[..whole.len() - 1]).unwrap();
@@ -91,7 +91,7 @@ fn a_row_that_has_lost_its_counts_is_named_although_the_other_rows_are_equal() {
             saved["results"][0]["metrics"].as_array_mut().unwrap().truncate(1);
         }
     });
-    assert!(code == Some(5) && said.contains("lacks the counts of cost abd"), "{said}");
+    assert!(code == Some(5) && said.contains("cost/abd: baseline `b` lacks its counts"), "{said}");
 }
 
 #[test]

@@ -50,5 +50,5 @@ fn groups_never_pass_against_a_baseline() {
     let said = text(&compared.stdout);
     assert_eq!(compared.status.code(), Some(5), "{said}");
     assert!(said.contains("No verdict") && said.contains("groups_2_heap_bytes_per_group"), "{said}");
-    assert!(text(&compared.stderr).contains("a regression can't be ruled out in groups_2 raft-rs"));
+    assert!(said.contains("not judged: groups_2/raft-rs"), "{said}");
 }

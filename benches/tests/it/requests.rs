@@ -191,6 +191,6 @@ fn what_the_head_refuses_is_a_failure() {
         let (code, report) = compared("head", word, scenarios);
         let refusals = refusals(&report, "head");
         assert!(matches!(&refusals[..], [one] if one.ends_with("/raft-rs missing")), "{report}");
-        assert_eq!(code, Some(5), "{word}");
+        assert_eq!(code, Some(1), "{word}");
     }
 }

@@ -87,7 +87,7 @@ fn an_own_scenario_with_reads_is_run_and_compared_in_each_mode() {
                   { scenario = 'mine/raft-rs:log', effect = 'ignore' }, { scenario = 'mine', metric = 'mesages*', tolerance = 0.5 }]";
     std::fs::write(place.path().join("policy.toml"), policy).unwrap();
     assert!(place.says("run --file own.toml --scenario mine/raft-rs").contains("raft-rs:lease"));
-    let grid = place.says("compare raft-rs raft-rs --scenario mine --policy policy.toml");
-    assert!(["raft-rs:quorum", "raft-rs:lease"].iter().all(|row| grid.contains(row)), "{grid}");
+    let grid = place.says("compare raft-rs raft-rs --scenario mine --policy policy.toml --verbose");
+    assert!(["mine:quorum", "mine:lease"].iter().all(|row| grid.contains(row)), "{grid}");
     assert!(grid.contains("rule 2 matches no") && !grid.contains("rule 1"), "{grid}");
 }

@@ -7,6 +7,6 @@ mod command;
 mod executed;
 mod lines;
 
-pub use command::{NO_SYMBOLS, NO_VALGRIND, can_disable_aslr, command, valgrind_version};
+pub use command::{C_LIBRARY, NO_SYMBOLS, NO_VALGRIND, can_disable_aslr, command, valgrind_version};
 pub use executed::Executed;
 pub use lines::{Inlined, ProgramLines, has_line_tables};

@@ -65,6 +65,13 @@ impl<'a> ProgramLines<'a> {
         found
     }
 
+    /// Returns each file and line for which the program has an instruction.
+    pub fn lines_with_code(&self) -> impl Iterator<Item = (&str, u32)> {
+        let rows =
+            self.context.iter().filter_map(|context| context.find_location_range(0, u64::MAX).ok()).flatten();
+        rows.filter_map(|(_, _, location)| location.file.zip(location.line))
+    }
+
     fn place_at(&mut self, address: u64, symbol: impl Fn() -> String) -> usize {
         if let Some(&known) = self.by_address.get(&address) {
             return known;

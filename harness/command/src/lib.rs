@@ -15,12 +15,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::machine;
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError, Scenarios};
 use consensus_bench_data::text::parse_age;
 use consensus_bench_load::progress::{StepLine, Steps, Verbosity};
 use consensus_bench_process::output::note;
+use consensus_bench_process::output::with_own_command;
+use consensus_bench_run::place::typed_arguments;
 use consensus_bench_store::Store;
 
 pub use exit_code::ExitCode;
@@ -94,4 +97,16 @@ pub fn age(flag: &str, text: &str) -> Result<Duration, Failure> {
             "`{flag} {text}` is not a valid age: write a number with its unit, as in 7d, 12h, 30min or 3months"
         ))
     })
+}
+
+/// Returns the command that the user has typed, without these flags and their values.
+pub fn typed_command(without: &[&str]) -> String {
+    let mut is_value = false;
+    let is_kept = |argument: &&String| {
+        let is_dropped = std::mem::replace(&mut is_value, without.contains(&argument.as_str()));
+        !(is_dropped || is_value || argument.split_once('=').is_some_and(|(flag, _)| without.contains(&flag)))
+    };
+    let arguments: Vec<_> =
+        typed_arguments().iter().filter(is_kept).map(|argument| as_typed(argument)).collect();
+    with_own_command(format!("cargo consensus-bench {}", arguments.join(" ")))
 }

@@ -16,6 +16,8 @@ pub use crate::verdict::{split_row, without_read_mode};
 
 /// The name of the closed loop in memory, which every kind of protocol has.
 pub const COMMIT: &str = BLOCK_SCENARIO;
+/// The name of the closed loop with sockets.
+pub(crate) const OVER_TCP: &str = "over_tcp";
 /// The name of the closed loop with a log.
 pub(crate) const WITH_LOG: &str = "with_log";
 /// The name of the long life.
@@ -53,7 +55,7 @@ pub static LOOPS: [ClosedLoop; 3] = [
         quantities: &BlockQuantity::LOAD_QUANTITIES,
     },
     ClosedLoop {
-        name: "over_tcp",
+        name: OVER_TCP,
         about: "a closed loop with sockets, and no log",
         network: TransportKind::Tcp,
         storage: StorageConfig::Memory,

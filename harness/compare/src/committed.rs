@@ -7,7 +7,9 @@ use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
 
 use crate::policy::Policy;
-use crate::verdict::{Finding, FindingVerdict, ROW_IS_GONE, Tier, Topic, VerdictEffect};
+use crate::verdict::{
+    Change, Drift, Fact, Finding, FindingVerdict, Omission, ROW_IS_GONE, Tier, VerdictEffect,
+};
 
 /// The unit and direction of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,54 +40,57 @@ pub fn judge_values(
 ) -> (usize, Vec<Finding>) {
     let mut judged = 0;
     let mut findings = Vec::new();
-    let blank = |row: &str, metric: &str| {
-        let ruling = policy.ruling(tier, row, metric);
-        let known =
-            known(row, metric).unwrap_or(UnitAndDirection { unit: String::new(), better: Better::Neither });
-        Finding {
-            metric: (!metric.is_empty()).then(|| Key::parse(metric)),
-            topic: if reference == ReferenceSource::Base { Topic::Benchmark } else { Topic::Record },
-            unit: known.unit,
-            better: known.better,
-            base: old.get(row, metric),
-            head: new.get(row, metric),
-            tolerance: ruling.tolerance,
-            owner: ruling.owner,
-            ..Finding::about(row, ruling.effect)
+    let of_row = |row: &str, drift: Drift, of_base: Fact, [what, remedy]: [&str; 2]| {
+        let effect = policy.ruling(tier, row, "").effect;
+        match reference {
+            ReferenceSource::Committed(command) => Finding::new(row, Fact::Outdated(drift), effect)
+                .because(format!("{what}; `{command}` {remedy}")),
+            ReferenceSource::Base if of_base == Fact::Removal => {
+                Finding::new(row, of_base, effect).because(what)
+            }
+            ReferenceSource::Base => Finding::new(row, of_base, effect),
         }
     };
     for row in old.rows().filter(|row| new.row(row).is_none()) {
-        let (topic, reason) = match reference {
-            ReferenceSource::Committed(command) => {
-                (Topic::Record, format!("{ROW_IS_GONE}; `{command}` removes it"))
-            }
-            ReferenceSource::Base => (Topic::Removal, ROW_IS_GONE.into()),
-        };
-        findings.push(Finding {
-            topic,
-            verdict: FindingVerdict::Missing,
-            reason: Some(reason),
-            ..blank(row, "")
-        });
+        findings.push(of_row(row, Drift::Row, Fact::Removal, [ROW_IS_GONE, "removes it"]));
     }
     for row in new.rows() {
+        let is_new = Fact::Omitted(Omission::New);
         let Some(values) = old.row(row) else {
-            findings.push(head_only_finding(blank(row, ""), "this row", reference));
+            findings.push(of_row(row, Drift::Row, is_new, ["this row is not committed", "adds it"]));
             continue;
         };
+        // Counts of different work are not comparable.
         if has_task_changed(old, new, row) {
-            findings.push(changed_task_finding(blank(row, ""), reference));
+            let words = ["its scenario has changed, so its counts are not compared", "commits the new ones"];
+            findings.push(of_row(row, Drift::Scenario, is_new, words));
             continue;
         }
-        for finding in values.keys().map(|metric| blank(row, metric)) {
-            judged += usize::from(finding.effect != VerdictEffect::Ignore);
-            let rule = policy.record_rule(tier, row, finding.metric_name(), finding.better);
-            findings.extend(judge_value(finding, rule, reference));
+        let added = new
+            .row(row)
+            .into_iter()
+            .flat_map(|all| all.keys())
+            .filter(|metric| !values.contains_key(*metric));
+        for metric in values.keys().chain(added) {
+            let ruling = policy.ruling(tier, row, metric);
+            let UnitAndDirection { unit, better } = known(row, metric)
+                .unwrap_or(UnitAndDirection { unit: String::new(), better: Better::Neither });
+            let rule = policy.record_rule(tier, row, metric, better);
+            let change = Change {
+                unit,
+                better,
+                base: old.get(row, metric),
+                head: new.get(row, metric),
+                tolerance: rule.tolerance,
+                owner: ruling.owner,
+                ..Change::of(&Key::parse(metric))
+            };
+            judged += usize::from(ruling.effect != VerdictEffect::Ignore && change.base.is_some());
+            let differing = judge_value(change, rule, reference);
+            findings.extend(
+                differing.map(|(fact, reason)| Finding { reason, ..Finding::new(row, fact, ruling.effect) }),
+            );
         }
-        let others = new.row(row).into_iter().flatten().filter(|(metric, _)| !values.contains_key(*metric));
-        findings.extend(
-            others.map(|(metric, _)| head_only_finding(blank(row, metric), "this metric", reference)),
-        );
     }
     findings.retain(|finding| finding.effect != VerdictEffect::Ignore);
     (judged, findings)
@@ -96,47 +101,35 @@ pub fn has_task_changed(old: &ExactValues, new: &ExactValues, row: &str) -> bool
     old.task(row).zip(new.task(row)).is_some_and(|(old, new)| old != new)
 }
 
-/// Returns the finding for a row whose task has changed. Counts of different work are not comparable, so none is
-/// judged.
-fn changed_task_finding(finding: Finding, reference: ReferenceSource<'_>) -> Finding {
-    match reference {
-        ReferenceSource::Committed(command) => {
-            let reason = format!(
-                "its scenario has changed, so its counts are not compared; `{command}` commits the new ones"
-            );
-            Finding { verdict: FindingVerdict::Changed, reason: Some(reason), ..finding }
+/// Judges one value. Returns what it shows and why, or `None` if there is nothing to report.
+fn judge_value(
+    change: Change,
+    rule: CountRule,
+    reference: ReferenceSource<'_>,
+) -> Option<(Fact, Option<String>)> {
+    let (verdict, reason) = match (change.base, change.head, reference) {
+        (_, None, _) => (FindingVerdict::Missing, Some("this metric no longer exists".to_string())),
+        (None, _, ReferenceSource::Base) => (FindingVerdict::New, None),
+        (None, _, ReferenceSource::Committed(command)) => {
+            (FindingVerdict::Missing, Some(format!("this metric is not committed; `{command}` adds it")))
         }
-        ReferenceSource::Base => Finding { verdict: FindingVerdict::New, ..finding },
-    }
-}
-
-/// Returns the finding for a row or metric that only the head has.
-fn head_only_finding(finding: Finding, what: &str, reference: ReferenceSource<'_>) -> Finding {
-    match reference {
-        ReferenceSource::Committed(command) => {
-            let reason = Some(format!("{what} is not committed; `{command}` adds it"));
-            Finding { verdict: FindingVerdict::Missing, reason, ..finding }
+        // A reference is fixed, so the tolerance refers to it in both directions.
+        (Some(old), Some(new), _) if !(CountRule { better: Better::Neither, ..rule }).matters(old, new) => {
+            return None;
         }
-        ReferenceSource::Base => Finding { verdict: FindingVerdict::New, ..finding },
-    }
-}
-
-/// Judges one value. Returns `None` if there is nothing to report.
-fn judge_value(finding: Finding, rule: CountRule, reference: ReferenceSource<'_>) -> Option<Finding> {
-    let Some((old, new)) = finding.base.zip(finding.head) else {
-        let reason = Some("this metric no longer exists".to_string());
-        return Some(Finding { verdict: FindingVerdict::Missing, reason, ..finding });
-    };
-    let (verdict, reason) = match reference {
-        ReferenceSource::Committed(command) => (
+        (Some(old), Some(new), ReferenceSource::Base) => (rule.direction(old, new), None),
+        (_, _, ReferenceSource::Committed(command)) => (
             FindingVerdict::Changed,
             Some(format!("the committed count is out of date; `{command}` renews it")),
         ),
-        ReferenceSource::Base => (rule.direction(old, new), None),
     };
-    // A reference is fixed, so the tolerance refers to it in both directions.
-    let differs = CountRule { better: Better::Neither, ..rule }.matters(old, new);
-    differs.then_some(Finding { verdict, reason, tolerance: rule.tolerance, ..finding })
+    let change = Change { verdict, ..change };
+    let fact = if reference == ReferenceSource::Base {
+        Fact::Change(change)
+    } else {
+        Fact::Outdated(Drift::Count(change))
+    };
+    Some((fact, reason))
 }
 
 #[cfg(test)]
@@ -173,7 +166,7 @@ mod tests {
         assert_eq!(judged + ignored, 5);
         let name =
             |finding: &Finding| format!("{} {}", finding.row, finding.metric_name()).trim().to_string();
-        found.iter().map(|finding| (name(finding), finding.verdict)).collect()
+        found.iter().map(|finding| (name(finding), finding.verdict())).collect()
     }
 
     #[test]
@@ -216,7 +209,7 @@ mod tests {
             let known = |_: &str, _: &str| Some(UnitAndDirection { unit: "1".into(), better: Better::Lower });
             let judge =
                 judge_values(Tier::Exact, &side(before), &side(now), ReferenceSource::Base, known, &policy);
-            judge.1.first().map(|finding| finding.verdict)
+            judge.1.first().map(|finding| finding.verdict())
         };
         assert_eq!(one(1000.0, 1000.0, "0.01"), None);
         assert_eq!(one(1000.0, 1010.0, "0.01"), None);
@@ -244,7 +237,8 @@ mod tests {
             known,
             &policy,
         );
-        let verdicts: Vec<_> = found.iter().map(|finding| (finding.metric_name(), finding.verdict)).collect();
+        let verdicts: Vec<_> =
+            found.iter().map(|finding| (finding.metric_name(), finding.verdict())).collect();
         assert_eq!(verdicts, [("lost", FindingVerdict::Regressed), ("regained", FindingVerdict::Improved)]);
     }
 

@@ -35,3 +35,18 @@ pub struct EditedFunction {
     /// Its lines in the head, or `None` if it was removed.
     pub lines: Option<RangeInclusive<usize>>,
 }
+
+impl EditedFunction {
+    /// Returns whether a profile calls the function by this name, which may lack its type.
+    pub fn is_called(&self, name: &str) -> bool {
+        self.name == name || self.name.rsplit("::").next() == Some(name)
+    }
+
+    /// Names the function with its file and its first line.
+    pub fn describe(&self, file: &EditedFile) -> String {
+        match &self.lines {
+            Some(lines) => format!("{} ({}:{})", self.name, file.path, lines.start()),
+            None => format!("{} (removed from {})", self.name, file.path),
+        }
+    }
+}

@@ -1,14 +1,14 @@
-//! The result of a comparison, and the report that it becomes.
+//! The checks of a comparison with their results, and the report that they become.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crate::sides::{ComparisonError, SideFailure};
-
-use crate::benchmark::split_row;
+use crate::edits::EditedFile;
 use crate::policy::Policy;
+use crate::sides::{ComparisonError, SideFailure};
 use crate::verdict::{
-    Finding, FindingVerdict, Objection, Report, Scope, SideDescription, Tier, TierReport, TierStatus, Topic,
-    VerdictEffect, add_part, empty_report,
+    Fact, Finding, Omission, Report, RowName, Scope, SideDescription, Tier, TierReport, TierStatus,
+    VerdictEffect, split_row,
 };
 
 /// The findings of a comparison.
@@ -22,115 +22,83 @@ pub struct Findings {
     pub timings: TierReport,
     /// The timings that have no verdict, because other programs used the cores.
     pub busy: Vec<Finding>,
-    /// The rows that did not finish, with their errors.
-    pub failures: Vec<(String, ComparisonError)>,
     /// The rows that the head's protocol does not have.
     pub unsupported: Vec<String>,
     /// The protocols that were not timed, because the change cannot reach them.
     pub unreached: Vec<String>,
-    /// Whether the base refuses all workloads.
-    pub lacks_workloads: bool,
+    /// The files that the change edits, as far as they are known.
+    pub edits: Arc<[EditedFile]>,
+    /// The planned checks that are neither excused nor closed, each as its tier and its row.
+    open: BTreeSet<(Tier, RowName)>,
 }
 
 impl Default for Findings {
     fn default() -> Findings {
         Findings {
-            counts: empty_report(Tier::Exact),
-            instructions: empty_report(Tier::Instructions),
-            timings: empty_report(Tier::Paired),
+            counts: TierReport::new(Tier::Exact),
+            instructions: TierReport::new(Tier::Instructions),
+            timings: TierReport::new(Tier::Paired),
             busy: Vec::new(),
-            failures: Vec::new(),
             unsupported: Vec::new(),
             unreached: Vec::new(),
-            lacks_workloads: false,
+            edits: Arc::default(),
+            open: BTreeSet::new(),
         }
     }
 }
 
 impl Findings {
     /// Returns the findings on timings, and then those on counts and instructions.
-    pub fn iter(&self) -> impl Iterator<Item = &Finding> {
+    pub fn iter(&self) -> impl Iterator<Item = &Finding> + Clone {
         self.timings.findings.iter().chain(&self.counts.findings).chain(&self.instructions.findings)
     }
 
     /// Adds the findings on other rows.
     pub fn include(&mut self, other: Findings) {
-        add_part(&mut self.counts, other.counts);
-        if self.instructions.status == TierStatus::Ran {
-            self.instructions.status = other.instructions.status.clone();
-        }
-        add_part(&mut self.instructions, other.instructions);
-        add_part(&mut self.timings, other.timings);
+        self.counts.include(other.counts);
+        self.instructions.include(other.instructions);
+        self.timings.include(other.timings);
         self.busy.extend(other.busy);
-        self.failures.extend(other.failures);
         self.unsupported.extend(other.unsupported);
         self.unreached.extend(other.unreached);
-        self.lacks_workloads |= other.lacks_workloads;
+        if self.edits.is_empty() {
+            self.edits = other.edits;
+        }
     }
 
-    /// Returns the tier of the timings, with its status.
+    /// Returns the tier of the timings, with a note on those that a busy machine has prevented.
     pub fn tier_of_timings(&self, policy: &Policy) -> TierReport {
-        let late = self.failures.iter().filter(|(_, error)| *error == ComparisonError::OutOfTime);
-        let late: Vec<String> = late.map(|(row, _)| row.clone()).collect();
-        let status = match self.lack_of_room() {
-            Some(reason) => TierStatus::Failed { reason, of_baseline: false },
-            None => status_after_skipping(Tier::Paired, &late, policy),
-        };
-        let mut tier = TierReport { status, ..self.timings.clone() };
+        let mut tier = self.timings.clone();
         let busy: Vec<String> =
             self.busy.iter().map(|one| format!("{} {}", one.row, one.metric_name())).collect();
-        tier.fine_print.extend((!busy.is_empty()).then(|| {
-            let percent = 100.0 * policy.paired.run_delay;
-            format!(
-                "not judged, because threads waited for a core for {percent:.1} % of the time or more: {}",
+        if !busy.is_empty() {
+            tier.fine_print.push(format!(
+                "not judged, because threads waited for a core for {:.1} % of the time or more: {}",
+                100.0 * policy.paired.run_delay,
                 busy.join(", ")
-            )
-        }));
+            ));
+        }
         tier
     }
 
-    /// Returns the report on two sides with these names. `not_judged` are the rows that could not be given to the
-    /// comparison, each with the reason.
-    pub fn report(
-        &self,
-        scope: Scope,
-        sides: [String; 2],
-        not_judged: &[(String, String)],
-        policy: &Policy,
-    ) -> Report {
+    /// Returns the report on two sides with these names.
+    pub fn report(&self, scope: Scope, sides: [String; 2], policy: &Policy) -> Report {
         let mut timings = self.tier_of_timings(policy);
         timings.fine_print.extend(describe_unsupported(&self.unsupported));
-        let unreached =
-            Vec::from_iter(self.unreached.iter().map(String::as_str).collect::<BTreeSet<_>>()).join(", ");
-        timings.notes.extend(
-            (!unreached.is_empty())
-                .then(|| format!("Not timed, because the change cannot reach them: {unreached}.")),
-        );
-        let left_out = |(row, reason): &(String, String)| {
-            row_finding(Tier::Paired, row, FindingVerdict::Inconclusive, reason, policy)
-        };
-        timings.findings.extend(not_judged.iter().map(left_out));
-        // Outside the gate, the timings stand in for instructions that can't be counted.
-        if let TierStatus::NotRun { reason, .. } | TierStatus::Failed { reason, .. } =
-            &self.instructions.status
-        {
-            timings.notes.push(reason.clone());
+        let unreached: BTreeSet<&str> = self.unreached.iter().map(String::as_str).collect();
+        if !unreached.is_empty() {
+            let names = Vec::from_iter(unreached).join(", ");
+            timings.notes.push(format!("Not timed, because the change cannot reach them: {names}."));
         }
-        let instructions = TierReport { status: TierStatus::Ran, ..self.instructions.clone() };
-        let instructions = Some(instructions).filter(|tier| *tier != empty_report(Tier::Instructions));
+        let instructions =
+            Some(self.instructions.clone()).filter(|tier| *tier != TierReport::new(Tier::Instructions));
         let tiers = [self.counts.clone(), timings].into_iter().chain(instructions).collect();
-        let [base, head] = sides.map(|name| SideDescription { name, commit: None });
+        let [base, head] = sides.map(SideDescription::named);
         Report {
-            scope,
             busy: self.busy.clone(),
-            obstacles: self.lack_of_room().map(|reason| (Objection::NoRoom, reason)).into_iter().collect(),
-            ..Report::new(Some(base), head, tiers)
+            edits: self.edits.clone(),
+            ..Report::new(scope, Some(base), head, tiers)
         }
-    }
-
-    fn lack_of_room(&self) -> Option<String> {
-        let mut errors = self.failures.iter().map(|(_, error)| error);
-        errors.find(|error| matches!(error, ComparisonError::NoRoom(_))).map(ToString::to_string)
     }
 
     pub(crate) fn of_tier(&mut self, tier: Tier) -> &mut TierReport {
@@ -141,11 +109,57 @@ impl Findings {
         }
     }
 
-    /// Records that a row did not finish, unless it has failed in that way before.
+    /// Lists a check, which then fails unless it gets a finding or an excuse.
+    pub(crate) fn plan(&mut self, tier: Tier, row: String) {
+        self.open.insert((tier, row.into()));
+    }
+
+    /// Excuses a check without a line in the report.
+    pub(crate) fn excuse(&mut self, tier: Tier, row: &str, omission: Omission) {
+        if omission.is_excused() {
+            self.open.remove(&(tier, row.into()));
+        }
+    }
+
+    /// Excuses the checks of a row in all tiers, because one of them reports why it can't be judged.
+    pub(crate) fn leave_to_other_tier(&mut self, row: &str) {
+        self.open.retain(|(_, other)| *other != row);
+    }
+
+    /// Adds the finding on a whole row.
+    pub fn add(&mut self, tier: Tier, row: &str, fact: Fact, reason: &str, policy: &Policy) {
+        let finding = row_finding(tier, row, fact, reason, policy);
+        if self.iter().all(|other| (&other.row, &other.fact) != (&finding.row, &finding.fact)) {
+            self.of_tier(tier).findings.push(finding);
+        }
+    }
+
+    /// Records that a row did not finish.
     pub(crate) fn add_failure(&mut self, tier: Tier, row: &str, error: &ComparisonError, policy: &Policy) {
-        if self.failures.iter().all(|(other, known)| other != row || known.exit_code() != error.exit_code()) {
-            self.of_tier(tier).findings.push(unfinished_finding(tier, row, error, policy));
-            self.failures.push((row.into(), error.clone()));
+        self.add(tier, row, fact_of(error), &error.to_string(), policy);
+        self.leave_to_other_tier(row);
+    }
+
+    /// Fails each planned check that has neither a finding nor an excuse, with this omission.
+    pub(crate) fn close(&mut self, omission: Omission, policy: &Policy) {
+        for (tier, row) in std::mem::take(&mut self.open) {
+            let is_busy = self.busy.iter().any(|one| one.row == row);
+            let report = self.of_tier(tier);
+            // A scenario with reads has a row for each mode.
+            let has_result = report
+                .findings
+                .iter()
+                .any(|one| one.row.benchmark() == row.benchmark() && one.row.setting() == row.setting());
+            if !has_result && report.status == TierStatus::Ran {
+                let reason = match omission {
+                    Omission::Interrupted => "interrupted",
+                    _ if is_busy => {
+                        "other programs used the cores; run the comparison again on a quieter machine"
+                    }
+                    _ => "the programs gave no value that can be judged",
+                };
+                report.findings.push(row_finding(tier, &row, Fact::Omitted(omission), reason, policy));
+            }
         }
     }
 }
@@ -172,18 +186,15 @@ pub fn describe_unsupported(rows: &[String]) -> Option<String> {
 }
 
 /// Returns a finding about a whole row, with the effect that the policy gives it.
-pub fn row_finding(tier: Tier, row: &str, verdict: FindingVerdict, reason: &str, policy: &Policy) -> Finding {
-    let effect = match verdict {
-        FindingVerdict::Unsafe => policy.safety.effect,
-        FindingVerdict::Inconclusive => VerdictEffect::Warn,
+pub fn row_finding(tier: Tier, row: &str, fact: Fact, reason: &str, policy: &Policy) -> Finding {
+    let effect = match fact {
+        Fact::Violation(_) => policy.safety.effect,
+        Fact::Omitted(Omission::Interrupted) => VerdictEffect::Block,
+        Fact::Omitted(_) if policy.row_may_block(tier, row) => VerdictEffect::Block,
+        Fact::Omitted(_) => VerdictEffect::Warn,
         _ => policy.ruling(tier, row, "").effect,
     };
-    Finding { verdict, reason: Some(reason.into()), ..Finding::about(row, effect) }
-}
-
-/// Returns the finding on a row or a protocol that only the base has.
-pub fn removal_finding(tier: Tier, row: &str, reason: &str, policy: &Policy) -> Finding {
-    Finding { topic: Topic::Removal, ..row_finding(tier, row, FindingVerdict::Missing, reason, policy) }
+    Finding::new(row, fact, effect).because(reason)
 }
 
 /// Returns the status of a tier that had no time for these rows. The tier fails if any of them could block.
@@ -197,20 +208,23 @@ pub fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy) -> Ti
         "incomplete: there was no time for {}; raise `minutes` in [budget] of the policy",
         rows.join(", ")
     );
-    TierStatus::Failed { reason, of_baseline: false }
+    TierStatus::Omitted(Omission::Error, reason)
 }
 
-/// Returns the finding for a comparison that did not finish. It blocks if the head caused the failure.
-pub(crate) fn unfinished_finding(
-    tier: Tier,
-    row: &str,
-    failure: &ComparisonError,
-    policy: &Policy,
-) -> Finding {
-    let verdict = match failure {
-        ComparisonError::Head(SideFailure::Unsafe, _) => FindingVerdict::Unsafe,
-        ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _) => FindingVerdict::Missing,
-        _ => FindingVerdict::Inconclusive,
-    };
-    row_finding(tier, row, verdict, &failure.to_string(), policy)
+/// Returns what an error shows. Only a refusal, or work that can't be timed, excuses the check.
+pub(crate) fn fact_of(error: &ComparisonError) -> Fact {
+    Fact::Omitted(match error {
+        ComparisonError::Head(SideFailure::Unsafe, _) => return Fact::Violation(None),
+        ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _) => return Fact::Failure,
+        ComparisonError::Head(SideFailure::Unsupported, _)
+        | ComparisonError::TooSlow
+        | ComparisonError::Stalls => Omission::Unsupported,
+        ComparisonError::Base(SideFailure::Unsupported, _) => Omission::OldBase,
+        ComparisonError::Base(..) => Omission::UnusableBase,
+        ComparisonError::OutOfTime | ComparisonError::NoRoom(_) => Omission::Error,
+        ComparisonError::Interrupted => Omission::Interrupted,
+    })
 }
+
+#[cfg(test)]
+mod tests;

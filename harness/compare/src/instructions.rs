@@ -12,24 +12,27 @@ use std::time::Instant;
 use crate::counts::Effort;
 use crate::sides::{BASE, ComparisonError, HEAD};
 use crate::timings::workloads::Surveyed;
-use consensus_bench_callgrind::{Executed, NO_VALGRIND, valgrind_version};
-use consensus_bench_data::metric::TOTAL_INSTRUCTIONS;
+use consensus_bench_callgrind::{Executed, NO_SYMBOLS, NO_VALGRIND, valgrind_version};
 use consensus_bench_load::quantity::in_unit;
 use consensus_bench_run::workloads::PLAIN_SEED;
 
 use self::row::CountedRow;
 use self::runs::Runs;
-use crate::findings::{Findings, status_after_skipping};
+use crate::findings::{Findings, fact_of, status_after_skipping};
 use crate::observer::{CountedRuns, Observer};
-use crate::pairing::{CompareOptions, Host, Pairing};
+use crate::pairing::{CompareOptions, Pairing};
 use crate::surveys::Surveys;
-use crate::verdict::{FindingVerdict, Tier, TierStatus, VerdictEffect, add_part};
+use crate::verdict::{Fact, Omission, RowName, Tier, TierReport, TierStatus};
 
 /// A workload that takes longer is left out, because callgrind slows it down about fifty times.
 const LONGEST_COUNTED_NS: u64 = 1_000_000_000;
 /// The reason why valgrind ends a program that runs without it.
 pub const UNKNOWN_INSTRUCTIONS: &str = "valgrind does not know all instructions of the program, such as those of AVX-512: \
     build with `-C target-cpu=x86-64-v3` instead of `native`, or install a newer valgrind";
+
+/// The reason why the instructions of a library with threads are not counted.
+pub const STARTS_THREADS: &str =
+    "it is timed, but its instructions are not counted, because it starts threads of its own";
 
 /// Returns the line that says what is not seen without valgrind.
 pub fn note_without_valgrind() -> String {
@@ -73,36 +76,42 @@ impl<'a> Counter<'a> {
     /// Adds the findings on the instructions of these subjects, or the reason why there are none.
     pub(crate) fn judge(&mut self, subjects: &[Subject<'_>], found: &mut [Findings]) {
         let mut rows = self.countable(subjects, found);
-        let Some(&CountedRow { index, pairing, .. }) = rows.first() else { return };
-        if found[index].instructions.status != TierStatus::Ran {
-            return;
-        }
+        let Some(&CountedRow { pairing, .. }) = rows.first() else { return };
+
         let Some(valgrind) = valgrind_version() else {
-            found[index].instructions.status =
-                TierStatus::NotRun { reason: note_without_valgrind(), forbidden: false };
-            return;
+            let status = self.without_tool(note_without_valgrind());
+            return rows.iter().for_each(|row| found[row.index].instructions.status = status.clone());
         };
         (self.observer.progress)(&format!("instructions of {}", pairing.name));
         let programs = pairing.sides.each_ref().map(|side| side.program.as_path());
         let runs = self.runs.take().unwrap_or_else(|| Runs::new(programs, &valgrind));
-        found[index].instructions.status = match self.judge_rows(&mut rows, &runs, found) {
+        let status = match self.judge_rows(&mut rows, &runs, found) {
             Ok(late) => status_after_skipping(Tier::Instructions, &late, self.options.policy),
             Err(error) if error.to_string().contains("SIGILL") => {
-                TierStatus::NotRun { reason: UNKNOWN_INSTRUCTIONS.into(), forbidden: false }
+                self.without_tool(UNKNOWN_INSTRUCTIONS.into())
             }
-            Err(error) if error.is_unsupported() => TierStatus::NotRun {
-                reason: format!("the instructions of {} are not judged, because {error}", pairing.name),
-                forbidden: self.options.policy.instructions.required,
-            },
-            Err(error) => TierStatus::Failed {
-                reason: format!("callgrind can't count {}: {error}", pairing.name),
-                of_baseline: matches!(error, ComparisonError::Base(..)),
-            },
+            Err(error) if error.to_string().contains(NO_SYMBOLS) => {
+                self.without_tool(format!("callgrind can't count {}: {error}", pairing.name))
+            }
+            Err(error) => {
+                let omission =
+                    if let Fact::Omitted(omission) = fact_of(&error) { omission } else { Omission::Error };
+                let omission = omission.unless_required(self.options.policy.instructions.required);
+                TierStatus::Omitted(omission, format!("callgrind can't count {}: {error}", pairing.name))
+            }
         };
+        rows.iter().for_each(|row| found[row.index].instructions.status = status.clone());
         self.runs = Some(runs);
     }
 
-    /// Returns the workloads that callgrind can count, and adds a note on each that is too long.
+    fn without_tool(&self, reason: String) -> TierStatus {
+        TierStatus::Omitted(
+            Omission::NoTool.unless_required(self.options.policy.instructions.required),
+            reason,
+        )
+    }
+
+    /// Returns the workloads that callgrind can count, and excuses the others with a note.
     fn countable<'s>(&self, subjects: &[Subject<'s>], found: &mut [Findings]) -> Vec<CountedRow<'s>>
     where
         'a: 's,
@@ -112,24 +121,26 @@ impl<'a> Counter<'a> {
         let is_timed = self.options.is_timed_too && policy.runs(Tier::Paired);
         let mut rows = Vec::new();
         for &Subject { index, pairing, surveyed } in subjects {
-            // Callgrind counts only the process that it starts.
+            let has_threads =
+                surveyed.iter().filter_map(Surveyed::costs).flatten().any(|costs| costs.starts_threads);
             let surveyed =
-                surveyed.iter().filter(|_| pairing.host == Host::Library && pairing.head_here.is_none());
+                surveyed.iter().filter(|one| pairing.has_instructions(&one.workload, self.options));
             for (one, [base, head]) in surveyed.filter_map(|one| Some((one, one.costs()?))) {
                 let row = CountedRow::new(index, pairing, one, self.options);
-                if row.seeded.effect_of(TOTAL_INSTRUCTIONS.name()) == VerdictEffect::Ignore {
-                    continue;
-                }
-                if base.whole_ns <= LONGEST_COUNTED_NS && (head.whole_ns <= LONGEST_COUNTED_NS || !is_timed) {
+                let note = if has_threads {
+                    format!("{}: {STARTS_THREADS}", RowName::from(&row.seeded.name).protocol())
+                } else if base.whole_ns > LONGEST_COUNTED_NS || is_timed && head.whole_ns > LONGEST_COUNTED_NS
+                {
+                    let [before, after] = [base, head].map(|costs| in_unit(costs.whole_ns as f64, "ns"));
+                    format!("{} is too long for callgrind: one run takes {before} → {after}", row.seeded.name)
+                } else {
                     rows.push(row);
                     continue;
-                }
-                let [before, after] = [base, head].map(|costs| in_unit(costs.whole_ns as f64, "ns"));
-                let note = format!(
-                    "{} is too long for callgrind: one run takes {before} → {after}",
-                    row.seeded.name
-                );
-                found[index].instructions.notes.push(note);
+                };
+                found[index].excuse(Tier::Instructions, &row.seeded.name, Omission::Unsupported);
+                found[index]
+                    .instructions
+                    .include(TierReport { notes: vec![note], ..TierReport::new(Tier::Instructions) });
             }
         }
         rows
@@ -169,7 +180,7 @@ impl<'a> Counter<'a> {
                 let is_confirmed = row.is_loss() || self.has_gain == Some(true);
                 let part = if has_seeds { row.confirmed_report() } else { row.plain_report(is_confirmed) };
                 self.surveys.remember(row.pairing, &row.surveyed.workload, &part);
-                add_part(&mut found[row.index].instructions, part);
+                found[row.index].instructions.include(part);
             }
         }
         Ok(late)
@@ -217,8 +228,8 @@ impl<'a> Counter<'a> {
                 self.has_gain = Some(row.is_confirmed());
             } else if row.is_confirmed() {
                 let report = row.confirmed_report();
-                let loss = report.findings.iter().find(|one| one.verdict == FindingVerdict::Regressed);
-                let function = loss.and_then(|loss| loss.explanation.function.clone());
+                let loss = report.findings.iter().find(|one| one.is_loss());
+                let function = loss.and_then(|loss| loss.function().map(String::from));
                 if self.confirmed.insert(function.unwrap_or_default()) {
                     loss.iter().for_each(|loss| (self.observer.confirmed)(Tier::Instructions, loss));
                 }

@@ -9,6 +9,7 @@ use crate::request::ChildRequest;
 use crate::sides::{BASE, HEAD, SideSetup};
 use crate::timings::SamplingPlan;
 use consensus_bench_callgrind::has_line_tables;
+use consensus_bench_data::metric::TOTAL_INSTRUCTIONS;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_process::child::{QUICK, ask};
 use consensus_bench_run::place::{is_program, is_server};
@@ -20,7 +21,7 @@ use protocol_core::{Operation, Order, Tunable};
 use crate::benchmark::{Benchmark, COMMIT, without_read_mode};
 use crate::edits::EditedFile;
 use crate::policy::{Policy, sampling_plan};
-use crate::verdict::Tier;
+use crate::verdict::{Tier, TierReport, VerdictEffect};
 
 /// The note on sides that were measured by different harnesses.
 pub const OTHER_HARNESS: &str = "the harness differs between the sides, so a change in time, instructions or heap need not be the \
@@ -59,6 +60,8 @@ pub struct Pairing {
     pub is_reached: bool,
     /// The benchmarks.
     pub benchmarks: Vec<Benchmark>,
+    /// Whether a confirmed loss ends the comparison. It does not if the user has named the benchmarks.
+    pub ends_at_loss: bool,
 }
 
 /// The place of a protocol's replicas.
@@ -98,6 +101,7 @@ impl Pairing {
             read_modes: Vec::new(),
             is_same: false,
             benchmarks: Vec::new(),
+            ends_at_loss: false,
             sides,
         }
     }
@@ -135,7 +139,8 @@ impl Pairing {
             Benchmark::Timed { .. } => self.host == Host::Library || one.name() == COMMIT,
             _ => self.host != Host::Servers,
         };
-        Pairing { benchmarks: listed.iter().filter(suits).cloned().collect(), ..self }
+        let benchmarks = listed.iter().filter(suits).cloned().collect();
+        Pairing { benchmarks, ends_at_loss: !listed.is_empty() && !self.has_two_protocols(), ..self }
     }
 
     /// Returns the name of a benchmark's row.
@@ -162,7 +167,7 @@ impl Pairing {
     }
 
     /// Returns a setting as a row's name has it, and the pairing in which both sides have that setting.
-    pub(crate) fn with_setting(&self, name: &str, value: f64) -> (String, Pairing) {
+    pub fn with_setting(&self, name: &str, value: f64) -> (String, Pairing) {
         let setting = format!("{name}={value}");
         let mut varied = Pairing { name: format!("{}/{setting}", self.name), ..self.clone() };
         varied.sides.iter_mut().for_each(|side| _ = side.settings.insert(name.into(), value));
@@ -188,6 +193,13 @@ impl Pairing {
         self.benchmarks.iter().filter_map(Benchmark::workload).cloned().collect()
     }
 
+    /// Returns whether the instructions of a workload are judged. Callgrind counts only the process that it starts.
+    pub(crate) fn has_instructions(&self, workload: &Workload, options: &CompareOptions<'_>) -> bool {
+        let ruling =
+            options.policy.ruling(Tier::Instructions, &self.row(workload.name()), TOTAL_INSTRUCTIONS.name());
+        self.host == Host::Library && self.head_here.is_none() && ruling.effect != VerdictEffect::Ignore
+    }
+
     pub(crate) fn has_all_paths(&self) -> bool {
         PATHS.iter().all(|path| self.benchmarks.iter().any(|one| one.name() == path.name))
     }
@@ -205,6 +217,8 @@ pub struct CompareOptions<'a> {
     pub policy: &'a Policy,
     /// The only tier that is judged, for a caller that judges counts and timings at different times.
     pub only: Option<Tier>,
+    /// The tiers that such a caller has judged already, with its acceptances.
+    pub earlier: &'a [TierReport],
     /// Whether this call or a later one judges the timings.
     pub is_timed_too: bool,
     /// The rules that replace those of the policy.
@@ -236,6 +250,7 @@ impl<'a> CompareOptions<'a> {
         CompareOptions {
             policy,
             only: None,
+            earlier: &[],
             is_timed_too: true,
             overrides: RuleOverrides::default(),
             budget: policy.time_budget(),

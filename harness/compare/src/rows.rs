@@ -1,10 +1,10 @@
-//! Compares two sets of results, the base and the head, row by row and metric by metric. It finds the exact
-//! counts that changed, and also the timings that changed if both programs are available. Rows that can't be compared
-//! are refused with a reason.
+//! Pairs the stored rows of a base and a head, and their metrics. Rows that can't be compared are refused with a reason. The
+//! verdicts of a command come from [`baseline`](crate::baseline), which runs both programs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::pairing::OTHER_HARNESS;
+use consensus_bench_data::exact_values::row_of;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Better, Class, Metric, NumberKind, RowOfRun, ScenarioResult};
 use consensus_bench_stats::{self as stats, Estimate};
@@ -13,13 +13,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 mod exact;
-mod judged;
 mod pairs;
 mod refusal;
 mod text;
 
 pub use exact::{ExactChange, ExactComparison, compare_exact, compare_rows_exact, other_settings};
-pub use judged::{JudgedComparison, RanMetric, RanRow, rows_not_compared};
 pub use refusal::same_scenario;
 
 /// The result of [`compare_rows`].
@@ -44,6 +42,9 @@ pub struct Comparison {
 pub struct ComparedRow {
     /// Scenario and row.
     pub name: String,
+    /// The name that findings give the row.
+    #[serde(skip)]
+    pub row: String,
     /// The disturbances of either side; empty if both were undisturbed.
     pub disturbed: Vec<String>,
     /// Settings that differ; they are the subject of the comparison.
@@ -52,6 +53,16 @@ pub struct ComparedRow {
     pub notes: Vec<String>,
     /// Metrics of both sides.
     pub metrics: Vec<ComparedMetric>,
+}
+
+/// The end of the note on a metric that the head lacks.
+const ONLY_IN_BASE: &str = ": only the base has it";
+
+impl ComparedRow {
+    /// Returns whether the head lacks a metric of the base.
+    pub fn lacks_a_metric(&self) -> bool {
+        self.notes.iter().any(|note| note.ends_with(ONLY_IN_BASE))
+    }
 }
 
 /// A row that was not compared.
@@ -267,7 +278,7 @@ fn compare_row(
                 metrics.push(compare_metrics(&ours, &theirs, served));
             }
             Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.key)),
-            None => notes.push(format!("{}: only the base has it", metric.key)),
+            None => notes.push(format!("{}{ONLY_IN_BASE}", metric.key)),
         }
     }
     for metric in b.row.sound_metrics().filter(comparable) {
@@ -287,6 +298,7 @@ fn compare_row(
     };
     Ok(ComparedRow {
         name: name_of(b.row),
+        row: row_of(b.row),
         disturbed: [why("base", a), why("head", b)].concat(),
         settings: different_settings(a.row, b.row),
         notes,

@@ -14,7 +14,7 @@ use consensus_bench_data::results::Better;
 use consensus_bench_run::workloads::WorkloadOutcome;
 
 use crate::policy::Policy;
-use crate::verdict::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, empty_report};
+use crate::verdict::{Change, Fact, Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
 const NO_SEEDS_NOTE: &str = "A side has no seeds, because it can't be run again. Only changes of counts that are far beyond the other side's variation are confirmed.";
 
@@ -48,8 +48,8 @@ pub fn judge_workload_counts(
             row.rules(plain[BASE].keys().chain(varied).map(|metric| (metric.as_str(), Better::Lower)));
         Some(if one.is_equal() { row.equal(plain[BASE], &rules) } else { row.simulate(plain, rules) })
     });
-    let mut report = empty_report(Tier::Exact);
-    parts.into_iter().flatten().for_each(|part| add_part(&mut report, part));
+    let mut report = TierReport::new(Tier::Exact);
+    parts.into_iter().flatten().for_each(|part| report.include(part));
     if surveyed.iter().filter_map(Surveyed::costs).flatten().any(|costs| costs.lacks_allocator) {
         report.notes.push(NO_ALLOCATOR.into());
     }
@@ -120,7 +120,7 @@ impl<'a> SeededRow<'a> {
 
     pub(crate) fn simulate(&self, plain: [&Values; 2], rules: BTreeMap<String, CountRule>) -> TierReport {
         if rules.is_empty() {
-            return empty_report(self.tier);
+            return TierReport::new(self.tier);
         }
         let has_seeds = self.sides.map(|side| side.is_some());
         let run = |side, seeds: &[u64]| self.run(side, seeds);
@@ -144,26 +144,25 @@ impl<'a> SeededRow<'a> {
     fn report(&self, judged: usize, findings: Vec<Finding>) -> TierReport {
         let notes =
             self.sides.iter().any(Option::is_none).then(|| NO_SEEDS_NOTE.into()).into_iter().collect();
-        TierReport { judged, findings, notes, ..empty_report(self.tier) }
+        TierReport { judged, findings, notes, ..TierReport::new(self.tier) }
     }
 
     pub(crate) fn finding(&self, rule: CountRule, count: JudgedCount) -> Finding {
-        let ruling = self.policy.ruling(self.tier, &self.name, &count.metric);
+        let JudgedCount { metric, verdict, base, head, shift, reason } = count;
+        let ruling = self.policy.ruling(self.tier, &self.name, &metric);
         let effect =
-            if count.verdict == FindingVerdict::Inconclusive { VerdictEffect::Warn } else { ruling.effect };
-        let key = Key::parse(&count.metric);
-        Finding {
-            unit: key.quantity().unit.into(),
-            metric: Some(key),
-            better: rule.better,
-            verdict: count.verdict,
-            base: count.base,
-            head: count.head,
-            shift: count.shift,
-            tolerance: rule.tolerance,
+            if verdict == FindingVerdict::Inconclusive { VerdictEffect::Warn } else { ruling.effect };
+        let CountRule { better, tolerance, .. } = rule;
+        let change = Change {
+            better,
+            verdict,
+            base,
+            head,
+            shift,
+            tolerance,
             owner: ruling.owner,
-            reason: count.reason.map(String::from),
-            ..Finding::about(&self.name, effect)
-        }
+            ..Change::of(&Key::parse(&metric))
+        };
+        Finding { reason: reason.map(String::from), ..Finding::new(&self.name, Fact::Change(change), effect) }
     }
 }

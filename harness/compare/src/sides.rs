@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 pub use cores::{on_all_cores, run_concurrently};
-pub use error::{ComparisonError, PairError, SideFailure};
+pub use error::{ComparisonError, SideFailure};
 
 /// The index of the base among the sides of a round.
 pub const BASE: usize = 0;

@@ -1,21 +1,21 @@
-//! The one comparison. It counts the work of each protocol, runs the timings that can have changed interleaved, and has the largest
-//! regressions profiled.
+//! The one comparison. It lists its checks, counts the work of each protocol, runs the timings that can have changed
+//! interleaved, and has the largest regressions profiled.
 
 mod causes;
 mod counted_rows;
 mod counting;
 mod counts;
+mod settlement;
 mod timings;
 mod trades;
 
 pub use timings::Timing;
-pub use trades::allow_trades;
+pub use trades::{allow_trades, is_outweighed};
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use crate::sides::BASE;
-use crate::timings::workloads::Surveyed;
 use crate::timings::{PairedComparison, PairedResult, run_comparisons};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::rounded;
@@ -23,6 +23,7 @@ use consensus_bench_run::workloads::Workload;
 
 use self::causes::{Candidate, add_causes};
 use self::counting::{CountedPairing, Stages};
+use self::settlement::{is_needed, standing_losses};
 use crate::benchmark::Benchmark;
 use crate::findings::Findings;
 use crate::observer::Observer;
@@ -30,9 +31,11 @@ use crate::observer::Regression;
 use crate::pairing::{CompareOptions, Host, Pairing};
 use crate::surveys::Surveys;
 use crate::verdict::{
-    Explanation, Finding, FindingVerdict, RowName, Tier, TierStatus, VerdictEffect, size_of_change,
+    Excuse, Explanation, Fact, Finding, FindingVerdict, Omission, Tier, TierStatus, VerdictEffect,
 };
 
+/// The benchmark of the finding on the timings that a loss has made needless.
+const OTHERS: &str = "others";
 /// The share of the time limit that is kept for profiles.
 const PROFILES_SHARE: f64 = 0.1;
 
@@ -45,56 +48,60 @@ pub fn compare(
     surveys: &Surveys,
     observer: Observer<'_>,
 ) -> Vec<Findings> {
-    let mut found = vec![Findings::default(); pairings.len()];
+    let mut found: Vec<Findings> = pairings.iter().map(|pairing| plan(pairing, options)).collect();
     let counted = count_all(pairings, &Stages { options, observer, surveys }, &mut found);
-    let mut timings = Vec::new();
-    let mut untimed = vec![Vec::new(); pairings.len()];
+    let mut open = Vec::new();
     for one in counted.iter().filter(|_| options.judges(Tier::Paired)) {
-        let [own, same] = choose_timings(&pairings[one.index], one, options, surveys, &mut found[one.index]);
-        untimed[one.index].extend(same.into_iter().flat_map(|timing| timing.blanks));
-        timings.extend(own.into_iter().map(|timing| (one.index, timing)));
+        let found = &mut found[one.index];
+        allow_trades([&mut found.counts, &mut found.instructions], options.policy);
+        open.extend(
+            choose_timings(&pairings[one.index], one, options, surveys, found)
+                .into_iter()
+                .map(|timing| (one.index, timing)),
+        );
     }
-
-    let measured = Measured::run(&timings, pairings, options, observer);
-    let mut candidates = Vec::new();
-    for ((index, timing), &place) in timings.iter().zip(&measured.places) {
-        let spec = &measured.specs[place];
-        let result = &measured.results[place];
-        let first = found[*index].timings.findings.len();
-        timing.add_findings(&spec.quantities, result, options, &mut found[*index]);
-        let instructions =
-            spec.workload().and_then(|workload| surveys.instructions_of(&pairings[*index], &workload));
-        let named = instructions.filter(|one| one.is_loss() && one.explanation.function.is_some());
-        let judged = spec.quantities.iter().filter_map(|one| Some((one, result.metrics.get(one.metric)?)));
-        for (finding, (quantity, judged)) in (first..).zip(judged) {
-            // Throughput and latency follow from the CPU time.
-            if judged.verdict != FindingVerdict::Regressed || quantity.needs_quiet {
-                continue;
-            }
-            match &named {
-                Some(named) => {
-                    found[*index].timings.findings[finding].explanation =
-                        Explanation { library: None, ..named.explanation.clone() }
-                }
-                None => {
-                    let regression = Regression::Timing { spec, quantity, result };
-                    candidates.push(Candidate { pairing: *index, tier: Tier::Paired, finding, regression });
-                }
-            }
+    let mut passes = Vec::new();
+    // A timing can outweigh a loss of instructions, and those that waited for that loss then run too.
+    loop {
+        let losses: Vec<_> = pairings
+            .iter()
+            .zip(&found)
+            .map(|(pairing, found)| standing_losses(pairing, options, found))
+            .collect();
+        let is_due = |(index, timing): &mut (usize, Timing)| {
+            losses[*index].is_empty() || passes.is_empty() && is_needed(timing, &losses[*index])
+        };
+        let due: Vec<_> = open.extract_if(.., is_due).collect();
+        if due.is_empty() {
+            break;
         }
+        passes.push(Measured::run(due, pairings, options, observer, &mut found));
     }
+    for (index, timing) in open {
+        let reason = "the other benchmarks are not timed, because a loss is confirmed";
+        found[index].excuse(Tier::Paired, &timing.spec.name, Omission::Settled);
+        found[index].add(
+            Tier::Paired,
+            &pairings[index].row(OTHERS),
+            Fact::Omitted(Omission::Settled),
+            reason,
+            options.policy,
+        );
+    }
+    let mut candidates: Vec<_> =
+        passes.iter().flat_map(|pass| pass.candidates(pairings, surveys, &mut found)).collect();
     for CountedPairing { index, surveyed, .. } in &counted {
-        let pairing = &pairings[*index];
-        found[*index].timings.findings.append(&mut untimed[*index]);
-        candidates.extend(causes::of_counts(*index, pairing, surveyed, &found[*index]));
-        if options.judges(Tier::Paired) {
-            let flushes = pairing.judge_flushes(options, &mut found[*index]);
-            found[*index].timings.findings.extend(flushes);
+        candidates.extend(causes::of_counts(*index, &pairings[*index], surveyed, &found[*index]));
+        if options.judges(Tier::Paired) && !interrupt::requested() {
+            pairings[*index].judge_flushes(options, &mut found[*index]);
         }
     }
+    // Neither of two protocols is the cause of their difference.
+    candidates.retain(|one| !pairings[one.pairing].has_two_protocols());
+    let until = passes.last().map(|pass| pass.until).or(options.until);
     add_causes(candidates, pairings, &mut found, |pairing, row, regression| {
         (observer.progress)(&format!("profiles of {row}"));
-        let has_time = Instant::now() < measured.until && !interrupt::requested();
+        let has_time = until.is_none_or(|until| Instant::now() < until) && !interrupt::requested();
         if has_time { observer.profiler.explain(pairing, regression) } else { Explanation::default() }
     });
     for (pairing, found) in pairings.iter().zip(&mut found) {
@@ -106,10 +113,67 @@ pub fn compare(
                 observer,
             ));
         }
-        allow_trades([&mut found.counts, &mut found.instructions, &mut found.timings], options.policy);
-        found.timings.judged = found.timings.findings.iter().filter(|one| one.metric.is_some()).count();
+        conclude(options, found);
     }
     found
+}
+
+/// Lists the checks of a pairing: each of its benchmarks in each tier that can judge it, and in which the policy lets it block.
+fn plan(pairing: &Pairing, options: &CompareOptions<'_>) -> Findings {
+    let mut found = Findings::default();
+    found.edits = pairing.edits.clone();
+    for benchmark in &pairing.benchmarks {
+        let tiers = match benchmark {
+            Benchmark::Timed { .. } => vec![Tier::Paired],
+            Benchmark::Counted(_) | Benchmark::Rows(_) => vec![Tier::Exact],
+            Benchmark::Workload(workload) => {
+                let instructions = pairing.has_instructions(workload, options).then_some(Tier::Instructions);
+                let timing = pairing.workload_cpu(workload, options).map(|_| Tier::Paired);
+                [Tier::Exact].into_iter().chain(instructions).chain(timing).collect()
+            }
+        };
+        let row = pairing.row(benchmark.name());
+        for tier in tiers
+            .into_iter()
+            .filter(|tier| options.judges(*tier) && options.policy.row_may_block(*tier, &row))
+        {
+            found.plan(tier, row.clone());
+        }
+    }
+    found
+}
+
+/// Ends the checks of a pairing, and applies what its findings say about each other.
+fn conclude(options: &CompareOptions<'_>, found: &mut Findings) {
+    let is_stopped = interrupt::requested();
+    let of_counts: Vec<Finding> = options
+        .earlier
+        .iter()
+        .flat_map(|tier| &tier.findings)
+        .chain(&found.counts.findings)
+        .cloned()
+        .collect();
+    for tier in [&mut found.counts, &mut found.instructions, &mut found.timings] {
+        // Ctrl-C also ends the running programs, which have not failed.
+        tier.findings.retain(|one| !(is_stopped && one.fact == Fact::Failure));
+        for finding in
+            tier.findings.iter_mut().filter(|one| matches!(one.fact, Fact::Failure | Fact::Violation(_)))
+        {
+            if of_counts.iter().any(|known| {
+                known.excuse == Some(Excuse::Known)
+                    && (&known.row, &known.fact) == (&finding.row, &finding.fact)
+            }) {
+                *finding = finding.clone().excused(Excuse::Known);
+            }
+        }
+    }
+    found.close(if is_stopped { Omission::Interrupted } else { Omission::Error }, options.policy);
+    if is_stopped {
+        let tier = found.of_tier(options.first_tier().unwrap_or(Tier::Paired));
+        tier.status = TierStatus::Omitted(Omission::Interrupted, "interrupted".into());
+    }
+    allow_trades([&mut found.counts, &mut found.instructions, &mut found.timings], options.policy);
+    found.timings.judged = found.timings.findings.iter().filter(|one| one.change().is_some()).count();
 }
 
 /// Counts each protocol, and begins with those that the change reaches.
@@ -145,47 +209,26 @@ fn count_all(pairings: &[Pairing], stages: &Stages<'_>, found: &mut [Findings]) 
     all
 }
 
-/// Returns the timings of a pairing that can have changed, and those that cannot.
+/// Returns the timings of a pairing. Those that the change cannot reach pass unmeasured.
 fn choose_timings(
     pairing: &Pairing,
     counted: &CountedPairing,
     options: &CompareOptions<'_>,
     surveys: &Surveys,
     found: &mut Findings,
-) -> [Vec<Timing>; 2] {
-    let has_same_instructions = |one: &Surveyed| {
+) -> Vec<Timing> {
+    let mut all = pairing.timings(options, found);
+    for one in &counted.surveyed {
         let instructions = surveys.instructions_of(pairing, &one.workload);
-        one.behaves_alike() && instructions.is_some_and(|instructions| instructions.base == instructions.head)
-    };
-    let mut all: Vec<_> = pairing.timings(options, found).into_iter().map(|timing| (timing, false)).collect();
-    let mut losses: Vec<Finding> =
-        counted.surveyed.iter().filter_map(|one| surveys.instructions_of(pairing, &one.workload)).collect();
-    // The gate can accept a loss of instructions, and must then still judge the time.
-    losses.retain(|one| options.only.is_none() && one.is_loss() && one.effect == VerdictEffect::Block);
-    let settled = without_largest(losses);
-    found.timings.fine_print.extend((!settled.is_empty()).then(|| {
-        format!(
-            "{}: of the workloads that one function has made worse, only the worst is timed",
-            pairing.name
-        )
-    }));
-    for one in
-        counted.surveyed.iter().filter(|one| !settled.contains(&pairing.row(one.workload.name()).into()))
-    {
-        all.extend(pairing.timing_of(one, options, found).map(|timing| (timing, has_same_instructions(one))));
+        let are_same =
+            instructions.as_ref().and_then(Finding::change).is_some_and(|change| change.base == change.head);
+        all.extend(pairing.timing_of(one, are_same, options, found));
     }
-    let (same, open): (Vec<_>, Vec<_>) =
-        all.into_iter().partition(|(_, is_same)| *is_same || !counted.is_reached);
-    found.unreached.extend((!counted.is_reached).then(|| pairing.sides[BASE].protocol.clone()));
-    [open, same].map(|timings| timings.into_iter().map(|(timing, _)| timing).collect())
-}
-
-/// Returns the rows of the losses for which the same function has caused a larger one.
-fn without_largest(mut losses: Vec<Finding>) -> Vec<RowName> {
-    losses.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
-    let mut functions = BTreeSet::new();
-    losses.retain(|one| one.explanation.function.clone().is_some_and(|function| !functions.insert(function)));
-    losses.into_iter().map(|one| one.row).collect()
+    if !counted.is_reached {
+        found.unreached.push(pairing.sides[BASE].protocol.clone());
+        found.timings.findings.extend(all.drain(..).flat_map(|timing| timing.blanks));
+    }
+    all
 }
 
 /// Says how much slower the library alone could be in the workloads whose CPU time has passed, unless their
@@ -198,9 +241,9 @@ fn note_on_library(
 ) -> Option<String> {
     let passed = |workload: &Workload| {
         let row = pairing.row(workload.name());
-        timings
-            .iter()
-            .find(|one| one.row == row && one.verdict == FindingVerdict::Passed && one.shift.is_some())
+        let mut changes = timings.iter().filter(|one| one.row == row).filter_map(Finding::change);
+        changes
+            .find(|one| one.verdict == FindingVerdict::Passed && one.shift.is_some())
             .filter(|_| surveys.instructions_of(pairing, workload).is_none())
     };
     let workloads: Vec<Workload> =
@@ -222,7 +265,9 @@ fn pass_unmeasured(pairing: &Pairing, options: &CompareOptions<'_>, found: &mut 
     for benchmark in pairing.benchmarks.iter().filter(|one| !matches!(one, Benchmark::Timed { .. })) {
         let cpu = benchmark.workload().and_then(|workload| pairing.workload_cpu(workload, options));
         found.timings.findings.extend(cpu.map(|(_, blank)| blank));
-        found.counts.findings.push(Finding::about(&pairing.row(benchmark.name()), VerdictEffect::Block));
+        let row = pairing.row(benchmark.name());
+        found.excuse(Tier::Instructions, &row, Omission::Unreached);
+        found.counts.findings.push(Finding::new(row, Fact::SameCounts, VerdictEffect::Block));
         found.counts.judged += 1;
     }
 }
@@ -231,23 +276,25 @@ fn pass_unmeasured(pairing: &Pairing, options: &CompareOptions<'_>, found: &mut 
 struct Measured {
     specs: Vec<PairedComparison>,
     results: Vec<PairedResult>,
-    /// The index of each timing's result.
-    places: Vec<usize>,
+    /// The pairing of each timing, the index of its result, and that of its first finding.
+    places: Vec<[usize; 3]>,
     /// The end of the time limit.
     until: Instant,
 }
 
 impl Measured {
+    /// Runs timings, and adds their findings.
     fn run(
-        timings: &[(usize, Timing)],
+        timings: Vec<(usize, Timing)>,
         pairings: &[Pairing],
         options: &CompareOptions<'_>,
         observer: Observer<'_>,
+        found: &mut [Findings],
     ) -> Measured {
         let mut specs = Vec::new();
         let mut known = BTreeMap::new();
         let mut places = Vec::new();
-        for (_, Timing { spec, .. }) in timings {
+        for (_, Timing { spec, .. }) in &timings {
             let blocks = format!("{:?}", PairedComparison { name: String::new(), ..spec.clone() });
             places.push(*known.entry(blocks).or_insert_with(|| {
                 specs.push(spec.clone());
@@ -266,18 +313,59 @@ impl Measured {
             Some(until) => until.saturating_duration_since(started),
             None => plan.time_limit(options.policy.time_budget(), &specs),
         };
-        if !specs.is_empty() {
-            let [time, limit] =
-                [plan.estimated_duration(&specs), limit].map(|time| rounded(time.as_secs_f64()));
-            (observer.announce)(&format!(
-                "running both programs: about {time} on one idle core if nothing has changed, and at most {limit}"
-            ));
-        }
+        let [time, most] = [plan.estimated_duration(&specs), limit].map(|time| rounded(time.as_secs_f64()));
+        (observer.announce)(&format!(
+            "running both programs: about {time} on one idle core if nothing has changed, and at most {most}"
+        ));
         let plan = plan.ending_at(started + limit.mul_f64(1.0 - PROFILES_SHARE));
         let progress = |step: &str| {
             let left = rounded(limit.saturating_sub(started.elapsed()).as_secs_f64());
             (observer.progress)(&format!("{step}; at most {left} left"));
         };
-        Measured { results: run_comparisons(&specs, &plan, progress), specs, places, until: started + limit }
+        let results = run_comparisons(&specs, &plan, progress);
+        let add = |((index, timing), place): ((usize, Timing), usize)| {
+            let first = found[index].timings.findings.len();
+            timing.add_findings(&specs[place].quantities, &results[place], options, &mut found[index]);
+            [index, place, first]
+        };
+        let places = timings.into_iter().zip(places).map(add).collect();
+        Measured { specs, results, places, until: started + limit }
+    }
+
+    /// Returns the losses that need a profile. Those whose instructions have named a function get that explanation.
+    fn candidates(
+        &self,
+        pairings: &[Pairing],
+        surveys: &Surveys,
+        found: &mut [Findings],
+    ) -> Vec<Candidate<'_>> {
+        let mut candidates = Vec::new();
+        for &[pairing, place, first] in &self.places {
+            let spec = &self.specs[place];
+            let result = &self.results[place];
+            let instructions =
+                spec.workload().and_then(|workload| surveys.instructions_of(&pairings[pairing], &workload));
+            let named = instructions
+                .as_ref()
+                .filter(|one| one.is_loss() && one.function().is_some())
+                .and_then(Finding::explanation);
+            let judged =
+                spec.quantities.iter().filter_map(|one| Some((one, result.metrics.get(one.metric)?)));
+            for (finding, (quantity, judged)) in (first..).zip(judged) {
+                // Throughput and latency follow from the CPU time.
+                if judged.verdict != FindingVerdict::Regressed || quantity.needs_quiet {
+                    continue;
+                }
+                if let Some((named, change)) =
+                    named.zip(found[pairing].timings.findings[finding].change_mut())
+                {
+                    change.explanation = Explanation { library: None, ..named.clone() };
+                } else {
+                    let regression = Regression::Timing { spec, quantity, result };
+                    candidates.push(Candidate { pairing, tier: Tier::Paired, finding, regression });
+                }
+            }
+        }
+        candidates
     }
 }

@@ -48,7 +48,7 @@ impl Surveys {
 
     /// Remembers the finding on a workload's instructions.
     pub(crate) fn remember(&self, pairing: &Pairing, workload: &Workload, report: &TierReport) {
-        let finding = report.findings.iter().find(|finding| finding.metric.is_some()).cloned();
+        let finding = report.findings.iter().find(|finding| finding.change().is_some()).cloned();
         locked(&self.instructions).extend(finding.map(|finding| (key_of(pairing, [workload]), finding)));
     }
 

@@ -20,7 +20,7 @@ pub mod workloads;
 
 pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, NamedBlocks, PAIRED_METRICS, pairs_of};
 pub use decision::{PairedResult, RoundReadings, decide_fresh, replay};
-pub use plan::{ComparisonLoad, PairedComparison, SamplingPlan, SamplingPolicy};
+pub use plan::{ComparisonLoad, PairedComparison, SamplingPlan, SamplingPolicy, Start};
 pub use quantity::BlockQuantity;
 pub use row_block::{Readings, WARM_UP_SHARE, measure_row_block, open_loop};
 pub use runner::{ROW_BLOCK_TIMEOUT, record_rounds, run_comparisons};

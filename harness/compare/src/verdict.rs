@@ -1,26 +1,34 @@
-//! The one report of every command that judges a change. The terminal, the comment, the page, JUnit and [JSON](crate::view::json)
-//! are views of it.
+//! The one report of every command that judges a change. Each of its checks is judged, excused, or has failed, and
+//! [`Report::decision`] alone decides from them. The terminal, the comment, the page, JUnit and JSON are [views](crate::view).
 
+mod change;
 mod decision;
 mod finding;
+mod omission;
+mod proof;
 mod row_name;
 mod tier;
 
-pub use crate::shift::{FindingVerdict, Shift};
+use std::sync::Arc;
+
 use consensus_bench_data::machine;
 use consensus_bench_data::results::Machine;
 use consensus_bench_process::output::with_own_command;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use decision::{Demands, GateVerdict, Objection, Scope, exit_code, gate_verdict, with_verdict_required};
+pub use crate::shift::{FindingVerdict, Shift};
+pub use change::{Change, Explanation, LibraryChange};
+pub use decision::{Decision, Objection, Word};
 pub(crate) use finding::ROW_IS_GONE;
 pub use finding::{
-    Excuse, Explanation, FailingSchedule, Finding, Harm, LibraryChange, PROTOCOL_IS_GONE, SAME_PROGRAM_ROW,
-    Topic, UNJUDGED_ROW, VerdictEffect, as_known, same_program_finding, size_of_change, worsening_of,
+    Drift, Excuse, Fact, FailingSchedule, Finding, Harm, PROTOCOL_IS_GONE, SOURCES_ROW, VerdictEffect,
 };
+pub use omission::Omission;
 pub use row_name::{RowName, split_row, without_read_mode};
-pub use tier::{Tier, TierReport, TierStatus, add_part, empty_report, mark_not_run_if_empty, without_passed};
+pub use tier::{Tier, TierReport, TierStatus};
+
+use crate::edits::EditedFile;
 
 /// The report on a change.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,18 +47,45 @@ pub struct Report {
     pub tiers: Vec<TierReport>,
     /// The timings that were left out, because other programs used the cores.
     pub busy: Vec<Finding>,
-    /// The objections that neither a finding nor a tier has, each with its reason.
-    pub obstacles: Vec<(Objection, String)>,
+    /// The files that the change edits, as far as they are known.
+    pub edits: Arc<[EditedFile]>,
     /// Further notes, one sentence each.
     pub notes: Vec<String>,
     /// The notes that belong to the next step.
     pub advice: Vec<String>,
-    /// The entry that would accept what blocks.
-    pub entry: Option<Entry>,
-    /// The command that compares one row alone if the row's name is appended.
-    pub command_for_row: Option<String>,
-    /// The command that reproduces the report. It is empty if that is the command that the user has just typed.
+    /// The entries of `ci/accepted.toml` that would accept what blocks.
+    pub acceptance: Option<String>,
+    /// The command that shows the gravest finding again, if there is a shorter one than `reproduce`.
+    pub again: Option<String>,
+    /// The command that reproduces the report. It may be empty.
     pub reproduce: String,
+    /// The folder in which the commands run, unless that is the top of the repository.
+    pub folder: Option<String>,
+}
+
+/// The sides that a command compares.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Scope {
+    /// Two commits, in the tiers of the gate.
+    #[default]
+    Gate,
+    /// Two commits, of which the head must be better.
+    Proof,
+    /// Two programs.
+    Programs,
+    /// Two protocols, of which neither is a change of the other.
+    Protocols,
+    /// Two runs or baselines.
+    Stored,
+}
+
+/// The flags that make more objections fail a command.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Demands {
+    /// Whether `--fail-on-regression` was given.
+    pub fails_on_regression: bool,
+    /// Whether `--strict` was given.
+    pub is_strict: bool,
 }
 
 /// One side of a comparison.
@@ -63,70 +98,92 @@ pub struct SideDescription {
     pub commit: Option<String>,
 }
 
-/// A text that users paste into a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// The words that say where it goes.
-    pub purpose: String,
-    /// The text, in TOML.
-    pub text: String,
+impl SideDescription {
+    /// Describes a side that has no commit.
+    pub fn named(name: impl Into<String>) -> SideDescription {
+        SideDescription { name: name.into(), commit: None }
+    }
 }
 
 impl Report {
-    /// Creates the report of a gate on this machine, without notes.
-    pub fn new(base: Option<SideDescription>, head: SideDescription, tiers: Vec<TierReport>) -> Report {
+    /// Creates a report on this machine, without notes.
+    pub fn new(
+        scope: Scope,
+        base: Option<SideDescription>,
+        head: SideDescription,
+        tiers: Vec<TierReport>,
+    ) -> Report {
         Report {
-            scope: Scope::Gate,
+            scope,
             demands: Demands::default(),
             base,
             head,
             machine: machine::describe(),
             tiers,
             busy: Vec::new(),
-            obstacles: Vec::new(),
+            edits: Arc::default(),
             notes: Vec::new(),
             advice: Vec::new(),
-            entry: None,
-            command_for_row: None,
+            acceptance: None,
+            again: None,
             reproduce: String::new(),
+            folder: None,
         }
     }
 
     /// Returns the findings of all tiers.
-    pub fn findings(&self) -> impl Iterator<Item = &Finding> {
+    pub fn findings(&self) -> impl Iterator<Item = &Finding> + Clone {
         self.tiers.iter().flat_map(|tier| &tier.findings)
     }
 
-    /// Returns everything that the policy holds against the change.
-    pub fn objections(&self) -> impl Iterator<Item = Objection> {
-        Objection::of_tiers(&self.tiers).chain(self.obstacles.iter().map(|(objection, _)| *objection))
+    /// Returns the findings of all tiers, each with its tier.
+    pub fn findings_by_tier(&self) -> impl Iterator<Item = (Tier, &Finding)> + Clone {
+        self.tiers.iter().flat_map(|tier| tier.findings.iter().map(|finding| (tier.tier, finding)))
     }
 
-    /// Returns whether the policy holds this against the change.
-    pub fn has(&self, objection: Objection) -> bool {
-        self.objections().any(|other| other == objection)
+    /// Returns the finding that shows best what blocks: the largest of the gravest kind, from the earliest tier, and under the
+    /// usual settings if there is a choice.
+    pub fn gravest(&self) -> Option<(Tier, &Finding)> {
+        let rank =
+            |(tier, one): &(Tier, &Finding)| (Objection::of_finding(one), one.row.setting().is_some(), *tier);
+        let blocking = self.findings_by_tier().filter(|(_, one)| {
+            one.effect == VerdictEffect::Block
+                && Objection::of_finding(one).is_some_and(Objection::is_against_change)
+        });
+        blocking.min_by(|a, b| rank(a).cmp(&rank(b)).then(b.1.size().total_cmp(&a.1.size())))
     }
 
-    /// Returns the command's exit code.
-    pub fn exit_code(&self) -> u8 {
-        exit_code(self.objections(), self.scope, self.demands)
+    /// Returns the row of the gravest finding, if a flag can name it.
+    pub fn row_to_repeat(&self) -> Option<&RowName> {
+        let row = &self.gravest()?.1.row;
+        (row.detail().is_none() || row.setting().is_some()).then_some(row)
     }
 
     /// Returns the report with every tier that judged nothing marked as failed.
-    pub fn relied_on(self) -> Report {
-        Report { tiers: self.tiers.into_iter().map(with_verdict_required).collect(), ..self }
+    pub fn relied_on(mut self) -> Report {
+        for tier in &mut self.tiers {
+            if tier.judged == 0 && Objection::of_tiers(std::slice::from_ref(tier)).is_empty() {
+                let reason = match &tier.status {
+                    TierStatus::Omitted(_, reason) => reason,
+                    TierStatus::Ran => "there was nothing to compare with",
+                };
+                tier.status =
+                    TierStatus::Omitted(Omission::UnusableBase, format!("it judged nothing: {reason}"));
+            }
+        }
+        self
     }
 
     /// Returns the report with its commands as they are typed in this project.
     pub fn with_own_commands(mut self) -> Report {
         let adapt = |text: &mut String| *text = with_own_command(std::mem::take(text));
         for tier in &mut self.tiers {
-            if let TierStatus::NotRun { reason, .. } | TierStatus::Failed { reason, .. } = &mut tier.status {
+            if let TierStatus::Omitted(_, reason) = &mut tier.status {
                 adapt(reason);
             }
             for finding in &mut tier.findings {
                 finding.reason.iter_mut().for_each(adapt);
-                for schedule in finding.schedule.iter_mut() {
+                if let Some(schedule) = finding.schedule_mut() {
                     schedule
                         .repeat
                         .iter_mut()

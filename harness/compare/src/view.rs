@@ -1,29 +1,31 @@
-//! The content of every view of a [report](crate::verdict::Report): the decision, then each cause once, and then
-//! the next step. The terminal's view is here too.
+//! Every view of a [report](crate::verdict::Report): the headline, then each cause once, and then the next step. The terminal,
+//! the comment, JUnit and JSON are here, and the page takes its content from here.
 
 mod causes;
-mod decision;
 mod details;
-pub mod format;
 mod grid;
+mod headline;
 pub mod json;
 mod json_text;
 mod junit;
-pub mod markdown;
+mod markdown;
 mod next_step;
+mod rivals;
 #[cfg(test)]
 mod samples;
 mod terminal;
+#[cfg(test)]
+mod tests;
 mod value;
 pub mod words;
 
-#[cfg(test)]
-mod tests;
-
 pub use causes::{Cause, causes};
-pub use decision::{Decision, decision};
 pub use details::{Listing, listings};
 pub use grid::{grid, legend};
+pub use headline::{Headline, headline};
+pub use json_text::{ReportError, json_text};
+pub use junit::junit;
+pub use markdown::markdown;
 pub use next_step::{Paste, Step, next_steps};
 pub use terminal::{full_text, screen};
 pub use value::{Value, values, verdict_of};

@@ -120,6 +120,18 @@ pub fn calibrate_fsync(folder: &Path) -> std::io::Result<FsyncCalibration> {
     })
 }
 
+/// Returns the number of this process's threads that are not ending, or 0 without `/proc`. A thread that was just joined is
+/// still listed for a moment.
+pub fn live_threads() -> usize {
+    use procfs_core::FromRead;
+    use procfs_core::process::{Stat, StatFlags};
+    let is_live = |task: &std::fs::DirEntry| {
+        Stat::from_file(task.path().join("stat"))
+            .is_ok_and(|stat| stat.flags & StatFlags::PF_EXITING.bits() == 0)
+    };
+    std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten().filter(is_live).count()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

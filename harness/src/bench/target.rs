@@ -113,7 +113,6 @@ impl BenchTarget {
                     (times_loops || args.baseline.is_some())
                         && scenarios.iter().all(TargetScenario::is_for_criterion),
                 )
-                .with_verdict_required()
                 .with_suite(suite),
             Err(error) => {
                 return report_error(&error, exit_code_of(&error));

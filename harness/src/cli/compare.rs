@@ -6,21 +6,20 @@ mod committed;
 use std::path::Path;
 
 use clap::Args;
+use consensus_bench_command::typed_command;
 use consensus_bench_compare::baseline::{
     RecordedSide, RerunOptions, Selection, USUAL_BUDGET, Wanted, compare_recorded, note_on_changes,
 };
 use consensus_bench_compare::benchmark::{split_row, without_read_mode};
 use consensus_bench_compare::policy::Policy;
-use consensus_bench_compare::verdict::Report;
-use consensus_bench_compare::view::format::OutputFormat;
+use consensus_bench_compare::verdict::{Report, RowName};
 use consensus_bench_data::escape::as_typed;
-use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::exact_values::row_of;
 use consensus_bench_data::results::NO_OP;
+use consensus_bench_gate::command::output::OutputFormat;
 use consensus_bench_gate::{GateOptions, Programs, change_between};
 use consensus_bench_load::interrupt;
-use consensus_bench_process::exit::unless_interrupted;
-use consensus_bench_process::output::{note, say};
-use consensus_bench_report::page::answer_page;
+use consensus_bench_process::output::note;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::{EXACT_BASELINE, NamedRuns, Store, StoreError, features_of};
 use consensus_bench_table::distinct;
@@ -28,7 +27,6 @@ use consensus_bench_table::distinct;
 use super::failure::Failure;
 use super::gate::{Chosen, Judging};
 use super::{help, step_line, store};
-use crate::session::COMPARISON_PAGE;
 
 #[derive(Args)]
 pub(super) struct Compare {
@@ -39,8 +37,8 @@ pub(super) struct Compare {
     /// The side to compare with the base, of the same kind
     #[arg(value_name = "HEAD")]
     pub(super) b: String,
-    /// Exits with 3 if anything is worse, and otherwise with 5 if a row of the head could not be compared; programs and
-    /// protocols always fail on a regression
+    /// Exits with 3 if a run is worse, and requires a verdict on each of its rows; programs and protocols always fail on a
+    /// regression
     #[arg(long, help_heading = help::VERDICT)]
     fail_on_regression: bool,
     /// Slows down commits of the second side by this share, for studies
@@ -115,33 +113,22 @@ impl Compare {
         };
         let report = Report {
             demands: judging.demands(self.fail_on_regression),
-            command_for_row: Some(self.command_for_row()),
+            again: self.command_again(&report),
             ..report
         };
         let code = judging.show(&report, None);
-        self.write_page(&store, &report);
+        judging.write_page(&store, &report);
         Ok(code)
     }
 
-    fn command_for_row(&self) -> String {
-        let policy =
-            self.judging.policy_file().map(|path| format!(" --policy {}", as_typed(&path.to_string_lossy())));
-        let [base, head] = [&self.a, &self.b].map(|operand| as_typed(operand));
-        format!("cargo consensus-bench compare {base} {head}{} --scenario", policy.unwrap_or_default())
-    }
-
-    /// Writes the page that has what the screen leaves out.
-    fn write_page(&self, store: &Store, report: &Report) {
-        if self.judging.format != OutputFormat::Text {
-            return;
-        }
-        let path = store.home.join(COMPARISON_PAGE);
-        std::fs::create_dir_all(&store.home).ok();
-        match write_atomically(&path, answer_page(report).as_bytes()) {
-            Ok(()) => say!("report: {}", path.display()),
-            // A store that is only read can still be compared.
-            Err(error) => note!("no page was written: {error}"),
-        }
+    /// Returns the command that compares only the row of the gravest finding.
+    fn command_again(&self, report: &Report) -> Option<String> {
+        let row = report
+            .row_to_repeat()
+            .filter(|_| self.chosen.network.is_none() && self.chosen.storage.is_none())?;
+        let typed = typed_command(&["--write", "--format", "--scenario", "--protocol"]);
+        let separator = if row.starts_with('-') { '=' } else { ' ' };
+        Some(format!("{typed} --scenario{separator}{}", as_typed(row)))
     }
 
     /// Returns the kind of both operands. Fails if their kinds differ, or if a flag does not apply to that kind.
@@ -223,9 +210,12 @@ impl Compare {
             planted: self.plant,
             overrides: Default::default(),
         };
+        let fails = self.fail_on_regression || self.judging.strict;
         let selection = Selection {
             has_row: &|row| self.selects(&row.scenario.name, &row.protocol),
             wanted: self.wanted(suite, &b, policy)?,
+            named: &self.chosen.scenario,
+            needs_all: fails || !self.chosen.scenario.is_empty(),
         };
         let sides = [(&a, &self.a), (&b, &self.b)]
             .map(|(recorded, name)| RecordedSide { recorded, reference: Some(name) });
@@ -238,31 +228,21 @@ impl Compare {
             |step| line.set_message(step),
         )?;
         drop(line);
-        outcome.require_rows(&self.chosen.scenario);
-        let fails = self.fail_on_regression || self.judging.strict;
-        let report = Report {
-            demands: self.judging.demands(fails),
-            command_for_row: Some(self.command_for_row()),
-            reproduce,
-            ..outcome.report(policy)
-        };
+        outcome.report.demands = self.judging.demands(fails);
+        outcome.report.again = self.command_again(&outcome.report);
+        outcome.report.reproduce = reproduce;
         let printed = match self.judging.format {
-            OutputFormat::Text if self.judging.verbose => Some(outcome.text(&report, true)),
-            OutputFormat::Text => {
-                Some(outcome.text(&report, false) + "\n`--verbose` adds the stored numbers.")
-            }
+            OutputFormat::Text if self.judging.verbose => Some(outcome.text(true)),
+            OutputFormat::Text => Some(outcome.text(false) + "\n`--verbose` adds the stored numbers."),
             OutputFormat::Json => {
-                report.notes.iter().for_each(|note| note!("{note}"));
-                Some(serde_json::to_string_pretty(&outcome.judged)?)
+                outcome.report.notes.iter().for_each(|note| note!("{note}"));
+                Some(outcome.json()?)
             }
-            OutputFormat::Markdown | OutputFormat::Junit => None,
+            _ => None,
         };
-        let code = self.judging.show(&report, printed);
-        self.write_page(&store, &report);
-        if let Some(line) = outcome.judged.not_compared().filter(|_| fails && !interrupt::requested()) {
-            note!("{line}");
-        }
-        Ok(unless_interrupted(code))
+        let code = self.judging.show(&outcome.report, printed);
+        self.judging.write_page(&store, &outcome.report);
+        Ok(code)
     }
 
     /// Returns whether the flags select a benchmark of a protocol. `--protocol` applies to names without a protocol.
@@ -287,17 +267,28 @@ impl Compare {
             let has_row = |name: &str| {
                 head.rows().any(|one| one.row.scenario.name == name && one.row.protocol == protocol)
             };
-            let names = self.chosen.scenario.iter().map(|name| split_row(name).0);
-            let names: Vec<String> = names
-                .filter(|name| self.selects(name, protocol) && !has_row(name))
-                .map(String::from)
-                .collect();
-            if !names.is_empty() {
+            let rows = self
+                .chosen
+                .scenario
+                .iter()
+                .map(RowName::from)
+                .filter(|row| self.selects(row.benchmark(), protocol));
+            let mut by_setting = Vec::<(_, Vec<String>)>::new();
+            for row in rows.filter(|row| {
+                !has_row(row.benchmark())
+                    || row.setting().is_some() && !head.rows().any(|one| *row == row_of(one.row))
+            }) {
+                let setting = row.setting().map(|(name, value)| (name.to_string(), value));
+                match by_setting.iter_mut().find(|(other, _)| *other == setting) {
+                    Some((_, names)) => names.push(row.benchmark().into()),
+                    None => by_setting.push((setting, vec![row.benchmark().into()])),
+                }
+            }
+            // A scenario with reads runs in all modes, with the program of the plain protocol.
+            let protocol = if stored.contains(&protocol) { protocol } else { without_read_mode(protocol) };
+            for (setting, names) in by_setting {
                 let benchmarks = Some(policy.benchmarks_named(&names)?);
-                // A scenario with reads runs in all modes, with the program of the plain protocol.
-                let protocol =
-                    if stored.contains(&protocol) { protocol } else { without_read_mode(protocol) };
-                wanted.push(Wanted { protocol: protocol.into(), settings: [].into(), benchmarks });
+                wanted.push(Wanted { protocol: protocol.into(), settings: [].into(), setting, benchmarks });
             }
         }
         Ok(wanted)

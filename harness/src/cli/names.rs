@@ -29,13 +29,18 @@ pub(super) fn normalize(command: &mut Subcommands, suite: &Suite) {
     *protocols = expand_all(protocols, suite.all().iter().map(|one| one.name.as_str()));
 }
 
-/// Refuses a row with a setting in `--scenario`, which would otherwise select the row without that setting.
+/// Refuses a row with a setting in `--scenario`, which would otherwise select the row without that setting. Only `compare`
+/// takes one.
 pub(super) fn refuse_settings_in_rows(matches: &clap::ArgMatches) -> Result<(), Failure> {
-    let names = matches.subcommand().and_then(|(_, flags)| flags.try_get_raw("scenario").ok()?);
+    let names = matches
+        .subcommand()
+        .filter(|(name, _)| *name != "compare")
+        .and_then(|(_, flags)| flags.try_get_raw("scenario").ok()?);
     for name in names.into_iter().flatten().map(|name| RowName::from(name.to_string_lossy())) {
-        if let Some((row, setting)) = name.split_setting().filter(|_| !name.ends_with(".toml")) {
+        if let Some((tunable, value)) = name.setting() {
+            let row = name.usual();
             return Err(Failure::usage(format!(
-                "`--scenario` takes no setting: measure `{name}` with `run --scenario {row} --set {setting}`"
+                "`--scenario` takes no setting: measure `{name}` with `run --scenario {row} --set {tunable}={value}`"
             )));
         }
     }
@@ -141,7 +146,7 @@ mod tests {
         };
         assert!(
             is_refused("c run --scenario cost,idle/a/b=8")
-                && is_refused("c compare a b --scenario idle/a/b=8")
+                && !is_refused("c compare a b --scenario idle/a/b=8")
         );
         assert!(!is_refused("c run --scenario idle/a") && !is_refused("c list"));
     }

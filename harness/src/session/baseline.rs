@@ -2,14 +2,14 @@
 //! running both.
 
 use consensus_bench_command::failure::Failure;
+use consensus_bench_command::typed_command;
 use consensus_bench_compare::baseline::{
     OVERVIEW_BUDGET, Outcome, RecordedSide, RerunOptions, Selection, USUAL_BUDGET, compare_recorded,
     reason_unusable,
 };
 use consensus_bench_compare::benchmark::blocks::why_not_judged;
 use consensus_bench_compare::policy::workspace_policy;
-use consensus_bench_compare::rows::common_rows;
-use consensus_bench_compare::verdict::{FindingVerdict, Objection, Report as Judged};
+use consensus_bench_compare::verdict::{Fact, Finding, Objection, Omission, Report as Judged, VerdictEffect};
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::exact_values::row_of;
 use consensus_bench_data::files::write_atomically;
@@ -18,6 +18,7 @@ use consensus_bench_gate::change_between;
 use consensus_bench_load::progress::Steps;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE, record_violation};
 use consensus_bench_process::output::{has_failed, note, say};
+use consensus_bench_report::COMPARISON_PAGE;
 use consensus_bench_report::page::answer_page;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
@@ -27,8 +28,6 @@ use super::{Report, Session, print_saved};
 
 /// The variable that replaces `--fail-on-regression` under `cargo bench`, which accepts only Criterion's flags.
 const FAIL_VARIABLE: &str = "CONSENSUS_BENCH_FAIL_ON_REGRESSION";
-/// The file name of a comparison's HTML page. The overview writes it to the store's home, and other runs to their folders.
-pub(crate) const COMPARISON_PAGE: &str = "compared.html";
 
 /// Refuses a policy that no comparison can use, so that no measurement is made in vain.
 pub(crate) fn check_policy(store: &Store) -> Result<(), Failure> {
@@ -46,12 +45,6 @@ impl Session {
     /// `fails` is false.
     pub(crate) fn with_fail_on_regression(self, fails: bool) -> Session {
         Session { fails_on_regression: fails || fails_by_variable(), ..self }
-    }
-
-    /// Makes the run exit with 5 if a comparison yields no verdict. Bench targets always do this, because they have no
-    /// flag for it.
-    pub(crate) fn with_verdict_required(self) -> Session {
-        Session { needs_a_verdict: true, ..self }
     }
 
     /// Registers the suite's protocols, which the session may compare without having measured a row for them.
@@ -114,21 +107,13 @@ impl Session {
         if self.is_over() {
             return note!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
-        let (outcome, report) = match self.run_both(baseline, &now) {
-            Ok(both) => both,
-            Err(failure) => return self.failed("baseline", &failure.message),
-        };
-        // The overview reports rows that the baseline lacks in its answer instead.
-        let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
-        let has_none = outcome.judged.comparison.only_in_b.len() == now.rows().count();
-        if needs_a_row && has_none && common_rows(baseline, &now).is_empty() {
-            note!("baseline `{}`: it has no row that {} can be compared with", baseline.name, now.name);
-            self.set_exit_code(EXIT_BASELINE);
+        match self.run_both(baseline, &now) {
+            Ok(outcome) => self.print_answer(outcome),
+            Err(failure) => self.failed("baseline", &failure.message),
         }
-        self.print_answer(&outcome, report);
     }
 
-    fn run_both(&self, baseline: &NamedRuns, now: &NamedRuns) -> Result<(Outcome, Judged), Failure> {
+    fn run_both(&self, baseline: &NamedRuns, now: &NamedRuns) -> Result<Outcome, Failure> {
         let protocols: Vec<&str> = self.descriptors.keys().map(String::as_str).collect();
         let policy = &workspace_policy(&self.store, None)?.0;
         let options = RerunOptions {
@@ -152,6 +137,8 @@ impl Session {
         let selection = Selection {
             has_row: &|row| self.compares_rows_of(&row.scenario),
             wanted: self.overview.as_ref().map(|overview| overview.wanted.clone()).unwrap_or_default(),
+            named: &[],
+            needs_all: self.fails_on_regression || self.is_overview(),
         };
         let line = Steps::unknown(self.options.verbosity).sparse().begin("");
         let outcome = compare_recorded(
@@ -162,49 +149,59 @@ impl Session {
             |step| line.set_message(step),
         );
         drop(line);
-        let outcome = outcome?;
-        let report = outcome.report(options.policy);
-        Ok((outcome, report))
+        Ok(outcome?)
     }
 
-    fn print_answer(&mut self, outcome: &Outcome, mut report: Judged) {
-        if let Some(base) = report.base.as_ref().filter(|_| self.is_overview()) {
-            report.command_for_row =
-                Some(format!("cargo bench -- --baseline {} --exact", as_typed(&base.name)));
+    fn print_answer(&mut self, mut outcome: Outcome) {
+        let report = &mut outcome.report;
+        report.demands.fails_on_regression = self.fails_on_regression;
+        report.again = Some(self.command_again(report));
+        // The comparison knows only its own rows, and nothing of other failures of the run.
+        let has_failed = ![EXIT_OK, EXIT_BASELINE].contains(&self.exit_code);
+        if has_failed && report.decision().exit_code == EXIT_OK {
+            let failed = self.run.results.iter().filter_map(|row| match &row.outcome {
+                RowOutcome::Unsafe => {
+                    Some(Finding::new(row_of(row), Fact::Violation(None), VerdictEffect::Block))
+                }
+                RowOutcome::Failed { reason } => {
+                    Some(Finding::new(row_of(row), Fact::Failure, VerdictEffect::Block).because(reason))
+                }
+                RowOutcome::Completed | RowOutcome::Interrupted => None,
+            });
+            let unfinished = Finding::omitted("this run", Omission::Error, "it did not finish");
+            report.tiers[0].findings.extend(failed.chain([unfinished]));
         }
         self.has_regressed = report.has(Objection::Loss);
-        // An incomplete comparison fails the overview, even if regressions do not.
-        let has_none = self.needs_a_verdict
-            && report
-                .findings()
-                .all(|finding| finding.base.is_none() && finding.verdict != FindingVerdict::Passed);
-        report.demands.fails_on_regression = true;
-        let is_incomplete = (self.is_overview() || has_none) && report.exit_code() == EXIT_BASELINE;
-        report.demands.fails_on_regression = self.fails_on_regression || is_incomplete;
-        let code = report.exit_code();
-        // The outcome does not know of rows that failed before the comparison began.
-        report.obstacles.extend(self.run.results.iter().filter_map(|row| match row.outcome {
-            RowOutcome::Unsafe => {
-                Some((Objection::Violation, format!("{} violates a guarantee", row.protocol)))
-            }
-            RowOutcome::Failed { .. } => Some((Objection::Failure, format!("{} fails", row_of(row)))),
-            RowOutcome::Completed | RowOutcome::Interrupted => None,
-        }));
-        if ![EXIT_OK, EXIT_BASELINE].contains(&self.exit_code) {
-            report.obstacles.push((Objection::Unfinished, "this run did not finish".into()));
-        }
-        if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
-            self.set_exit_code(code);
-        }
-        let text = outcome.text(&report, self.details);
+        let decision = report.decision();
+        let text = outcome.text(self.details);
         match self.options.report {
             Report::Tables => say!("\n{text}"),
             Report::Json => note!("{text}"),
         }
-        if let Some(line) = outcome.judged.not_compared().filter(|_| self.fails_on_regression) {
-            note!("{line}");
+        if decision.objection == Some(Objection::NoBaseline) && self.options.baselines.lenient {
+            note!("`--baseline-lenient` lets the run go on without a verdict");
+        } else {
+            self.set_exit_code(decision.exit_code);
         }
-        self.write_answer_page(&report);
+        self.write_answer_page(&outcome.report);
+    }
+
+    /// Returns the command that shows the gravest finding again.
+    fn command_again(&self, report: &Judged) -> String {
+        let base = as_typed(report.base.as_ref().map_or("", |base| &base.name));
+        match (report.row_to_repeat(), &self.options.call) {
+            (_, None) => typed_command(&["--save-baseline"]),
+            (Some(row), _) if self.is_overview() && row.setting().is_none() => {
+                format!("cargo bench -- --baseline {base} --exact {}", as_typed(row))
+            }
+            (Some(row), _) if self.is_overview() => {
+                format!("cargo bench -- --baseline {base} {}", as_typed(row.protocol()))
+            }
+            (Some(row), _) if self.run.results.iter().any(|one| *row == row_of(one)) => {
+                format!("cargo bench -- --baseline {base} --exact {}", as_typed(row))
+            }
+            _ => format!("cargo bench -- --baseline {base}"),
+        }
     }
 
     fn write_answer_page(&mut self, report: &Judged) {

@@ -49,6 +49,7 @@ impl Session {
             |baseline| protocols.clone().any(|one| !has_seeds(&self.store, baseline, &one.name));
         let needs_counts = self.baseline.as_ref().is_some_and(lacks_seeds);
         let wanted = protocols.map(|one| Wanted {
+            setting: None,
             protocol: one.name.clone(),
             settings: one.settings.clone(),
             benchmarks: None,

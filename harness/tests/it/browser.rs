@@ -7,7 +7,9 @@ use std::process::{Command, Output};
 use consensus_bench_compare::findings::Findings;
 use consensus_bench_compare::policy::Policy;
 use consensus_bench_compare::rows::compare_rows;
-use consensus_bench_compare::verdict::{Finding, FindingVerdict, Report, Scope, Shift, VerdictEffect};
+use consensus_bench_compare::verdict::{
+    Change, Fact, Finding, FindingVerdict, Report, Scope, Shift, VerdictEffect,
+};
 use consensus_bench_data::files::read_results;
 use consensus_bench_data::metric::CPU_NS_PER_COMMIT;
 use consensus_bench_profile::{
@@ -125,29 +127,39 @@ fn report_with_regression() -> Report {
         ("over_tcp/pbft", FindingVerdict::Improved, -0.2),
     ];
     let mut found = Findings::default();
-    found.timings.findings.extend(changes.map(|(row, verdict, relative)| Finding {
-        metric: Some(CPU_NS_PER_COMMIT.clone()),
-        unit: "ns".into(),
-        verdict,
-        base: Some(2_600.0),
-        shift: Some(Shift {
-            relative,
-            lower: relative - 0.02,
-            upper: relative + 0.02,
-            p: 0.0,
-            pairs: 10,
-            detectable: 0.0,
-        }),
-        tolerance: 0.03,
-        ..Finding::about(row, VerdictEffect::Block)
+    found.timings.findings.extend(changes.map(|(row, verdict, relative)| {
+        Finding::new(
+            row,
+            Fact::Change(Change {
+                verdict,
+                base: Some(2_600.0),
+                shift: Some(Shift {
+                    relative,
+                    lower: relative - 0.02,
+                    upper: relative + 0.02,
+                    p: 0.0,
+                    pairs: 10,
+                    detectable: 0.0,
+                }),
+                tolerance: 0.03,
+                ..Change::of(CPU_NS_PER_COMMIT)
+            }),
+            VerdictEffect::Block,
+        )
     }));
-    found.timings.findings[1].explanation.causes.push("+262 ns per commit in checksum".into());
-    found.report(Scope::Stored, ["before".into(), "this run".into()], &[], &Policy::shipped().unwrap())
+    found.timings.judged = changes.len();
+    found.timings.findings[1]
+        .change_mut()
+        .unwrap()
+        .explanation
+        .causes
+        .push("+262 ns per commit in checksum".into());
+    found.report(Scope::Stored, ["before".into(), "this run".into()], &Policy::shipped().unwrap())
 }
 
 #[test]
 fn baseline_page_is_titled_with_its_verdict_and_marks_what_is_worse() {
-    let title = "<title>Blocked: raft-rs is worse in CPU/commit (+10 %)</title>";
+    let title = "<title>Worse: raft-rs is worse in CPU/commit (+10 %)</title>";
     let good = answer_page(&report_with_regression());
     assert!(
         good.contains("2.62 µs") && good.contains("[-1.3 %, +2.7 %]"),

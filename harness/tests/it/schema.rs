@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use consensus_bench_compare::verdict::GateVerdict;
 use consensus_bench_compare::view::json::GateReport;
+use consensus_bench_compare::view::json::GateVerdict;
 use consensus_bench_data::files;
 use consensus_bench_data::files::SAMPLE;
 use consensus_bench_data::stored::ResultsFile;

@@ -172,7 +172,15 @@ impl PreparedCase {
         self.check_what_was_in_force(&row);
         match self.case.command {
             // If the baseline had no matching row, the run would fail with a different exit code.
-            Subcommand::Baseline => _ = self.row(&self.place.run(&self.run("--baseline first"))),
+            Subcommand::Baseline => {
+                let compared = self.place.run(&self.run("--baseline first"));
+                // Some rows can't be compared, which is no pass.
+                if text(&compared.stderr).contains("No verdict: nothing could be judged") {
+                    assert_eq!(compared.status.code(), Some(5));
+                } else {
+                    self.row(&compared);
+                }
+            }
             Subcommand::Receipt => {
                 self.place.says("receipt latest --output receipt.json");
                 let again = self.place.run("reproduce receipt.json");

@@ -43,8 +43,15 @@ fn the_build_of_the_policy_judges_with_and_without_a_base() {
 fn a_head_that_the_policy_cannot_build_is_no_pass() {
     let repository = with_change("#[cfg(feature = \"marked\")] broken();");
     for arguments in ["--tier safety --base HEAD^", "--tier safety"] {
-        let (code, said) = repository.gate(arguments);
+        let (code, said) = repository.gate(&format!("{arguments} --write markdown=target/comment.md"));
         assert!(code == Some(1) && said.contains("head does not build"), "{arguments}: {said}");
+        let comment = repository.read("target/comment.md");
+        assert!(
+            comment.contains("## Blocked: the head does not build")
+                && comment.contains("cannot find function"),
+            "{comment}"
+        );
+        std::fs::remove_file(repository.path().join("target/comment.md")).unwrap();
     }
     repository.write("main.rs", "fn main() {}");
     let (code, said) = repository.gate("--tier safety");
@@ -63,11 +70,11 @@ fn commands_in_the_report_have_the_features_of_the_policy() {
 fn a_change_that_the_program_does_not_contain_is_not_called_no_change() {
     let repository = with_change("#[cfg(any())] slower();");
     let (code, said) = repository.gate("--tier exact,paired --base HEAD^");
-    assert!(code == Some(0) && said.starts_with("Passed without a verdict: the changed sources"), "{said}");
+    assert!(code == Some(0) && said.starts_with("Passed: the changed sources"), "{said}");
 }
 
 #[test]
-fn a_program_that_is_older_than_its_sources_gets_no_verdict_against_its_own_baseline() {
+fn a_program_that_is_older_than_its_sources_is_not_called_unchanged_against_its_own_baseline() {
     let repository = Repository::new();
     repository.write("a.rs", "fn f() {}");
     repository.commit();
@@ -86,7 +93,7 @@ fn a_program_that_is_older_than_its_sources_gets_no_verdict_against_its_own_base
     repository.write("a.rs", "fn g() {}");
     let source = std::fs::File::open(repository.path().join("a.rs")).unwrap();
     source.set_modified(std::time::SystemTime::now() + std::time::Duration::from_secs(60)).unwrap();
-    expect(0, "No verdict: the changed sources gave the base's program");
+    expect(0, "Passed: the changed sources gave the base's program");
     source.set_modified(std::time::UNIX_EPOCH).unwrap();
     expect(5, "a.rs has changed, but the head's program is the base's: cargo may have reused an older build");
 }

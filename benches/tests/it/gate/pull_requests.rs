@@ -50,7 +50,24 @@ fn accepted_finding_is_shown_and_covers_no_other() {
     };
     let said = repository.gate("--tier safety").1;
     let printed = said[said.find("[[finding]]").unwrap()..].split("\n\n").next().unwrap();
-    let known = printed.replace("reason = \"\"", "reason = 'reported to @everyone'");
+    assert!(printed.lines().count() <= 6, "{printed}");
+    let (example, _) = printed.split_once("reason = ").unwrap();
+    repository.write("ci/accepted.toml", printed);
+    repository.write("ci/schedules/b.schedule", panics);
+    assert!(gate(0).starts_with("Passed, if the reviewer agrees"), "a kind covers each of its schedules");
+    std::fs::remove_file(repository.path().join("ci/schedules/b.schedule")).unwrap();
+    repository
+        .write("ci/accepted.toml", &(example.replace("integrity", "agreement") + "reason = 'another kind'"));
+    gate(6);
+
+    // An entry may also name one schedule.
+    let report: serde_json::Value =
+        serde_json::from_slice(&repository.run("gate --protocol raft-rs --tier safety --format json").stdout)
+            .unwrap();
+    let violation = &report["tiers"][0]["findings"][0]["reason"];
+    let known = format!(
+        "[[finding]]\nprotocol = 'raft-rs'\nschedule = 'ci/schedules/a.schedule'\nviolation = {violation}\nreason = 'reported to @everyone'"
+    );
     repository.write("ci/accepted.toml", &known.replace("a.schedule", "b.schedule"));
     assert!(gate(6).contains("line 1 nearly matches: its `schedule` differs"));
     repository.write("ci/accepted.toml", &known);

@@ -7,7 +7,7 @@ use consensus_bench_compare::counts::side::CountedSide;
 use consensus_bench_compare::policy::Policy;
 use consensus_bench_compare::seeds::judge_workload_counts;
 use consensus_bench_compare::timings::workloads::survey;
-use consensus_bench_compare::verdict::{Finding, FindingVerdict, Tier, VerdictEffect, without_passed};
+use consensus_bench_compare::verdict::{Finding, FindingVerdict, Omission, Tier, VerdictEffect};
 use consensus_bench_gate::instructions::has_valgrind;
 use consensus_bench_gate::{GateOptions, Programs, judge_built};
 use consensus_bench_run::workloads::{CodePath, Workload};
@@ -34,7 +34,7 @@ fn findings(workload: &str, edits: [fn(&mut ClusterSpec); 2]) -> Vec<Finding> {
     let sides = suites.each_ref().map(|suite| CountedSide::Here(&suite.all()[0]));
     let surveyed = survey(sides, &[Workload::Path(CodePath::named(workload).unwrap())]).unwrap();
     assert!(surveyed[0].costs().is_some() && !surveyed[0].is_equal(), "{surveyed:?}");
-    without_passed(judge_workload_counts("raft-rs", sides, &surveyed, &Policy::shipped().unwrap())).findings
+    judge_workload_counts("raft-rs", sides, &surveyed, &Policy::shipped().unwrap()).without_passed().findings
 }
 
 fn other_draws(spec: &mut ClusterSpec) {
@@ -46,7 +46,7 @@ fn other_random_draws_pass() {
     for workload in ["election", "failover"] {
         let found = findings(workload, [|_| (), other_draws]);
         assert!(
-            found.iter().all(|one| one.verdict == FindingVerdict::Inconclusive && one.shift.is_some()),
+            found.iter().all(|one| one.verdict() == FindingVerdict::Inconclusive && one.shift().is_some()),
             "{found:?}"
         );
     }
@@ -63,9 +63,13 @@ fn a_longer_outage_is_worse_and_its_repair_is_better() {
         findings("failover", edits).into_iter().find(|one| one.metric_name() == "wait_ns_mean").unwrap()
     };
     let worse = outage([|_| (), later]);
-    assert!((35e6..65e6).contains(&(worse.head.unwrap() - worse.base.unwrap())), "{worse:?}");
+    assert!(
+        (35e6..65e6)
+            .contains(&(worse.change().unwrap().head.unwrap() - worse.change().unwrap().base.unwrap())),
+        "{worse:?}"
+    );
     assert_eq!(
-        [worse.verdict, outage([later, |_| ()]).verdict],
+        [worse.verdict(), outage([later, |_| ()]).verdict()],
         [FindingVerdict::Regressed, FindingVerdict::Improved]
     );
 }
@@ -78,10 +82,10 @@ fn a_failure_under_a_fresh_seed_blocks_unless_the_base_fails_under_another() {
         other_draws(spec);
     };
     let new = findings("election", [|_| (), head]).remove(0);
-    assert_eq!((new.verdict, new.effect), (FindingVerdict::Missing, VerdictEffect::Block));
+    assert_eq!((new.verdict(), new.effect), (FindingVerdict::Missing, VerdictEffect::Block));
     assert!(new.reason.as_ref().unwrap().starts_with("the head fails under seed 5: "), "{new:?}");
     let known = findings("election", [|spec| assert!(spec.seed >> 20 != 30), head]).remove(0);
-    assert_eq!((known.verdict, known.effect), (FindingVerdict::Inconclusive, VerdictEffect::Warn));
+    assert_eq!(known.effect, VerdictEffect::Warn);
 }
 
 #[test]
@@ -92,11 +96,11 @@ fn a_rare_failure_of_the_base_excuses_no_frequent_one_of_the_head() {
         other_draws(spec);
     };
     let failure =
-        |head| findings("election", [base, head]).into_iter().find(|one| one.metric.is_none()).unwrap();
+        |head| findings("election", [base, head]).into_iter().find(|one| one.metric().is_none()).unwrap();
     let new = failure(frequent);
-    assert_eq!((new.verdict, new.effect), (FindingVerdict::Missing, VerdictEffect::Block));
+    assert_eq!((new.verdict(), new.effect), (FindingVerdict::Missing, VerdictEffect::Block));
     let repaired = failure(other_draws);
-    assert_eq!(repaired.effect, VerdictEffect::Warn);
+    assert_eq!(repaired.omission(), Some(Omission::OldBase));
     assert!(repaired.reason.unwrap().starts_with("the base fails under seed 3: "));
 }
 
@@ -127,6 +131,5 @@ fn callgrind_counts_a_workload_in_a_process_of_its_own() {
     let programs = Programs { base: program.into(), head: program.into() };
     let report = judge_built(&consensus_bench_suite::suite(), &store, &options, &programs, |_| ()).unwrap();
     // The closed loop has three counts, and the workload one.
-    let verdicts: Vec<_> = report.tiers[0].findings.iter().map(|one| (&*one.row, one.verdict)).collect();
-    assert_eq!((report.tiers[0].judged, &verdicts[..]), (4, &[("mine/raft-rs", FindingVerdict::Passed)][..]));
+    assert_eq!((report.tiers[0].judged, report.decision().exit_code), (4, 0), "{report:?}");
 }

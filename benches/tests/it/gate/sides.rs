@@ -8,11 +8,21 @@ use crate::place::text;
 
 const MANIFEST: &str =
     "[package]\nname = 'own'\nedition = '2024'\n[[bin]]\nname = 'own'\npath = 'main.rs'\n[workspace]\n";
+const BUILD: &str = "[build]\narguments = []\nprogram = 'own'\n";
 const GATE: &str = "gate --protocol raft-rs --tier exact,paired --counts-of-base --base HEAD^";
 /// A policy under which the gate builds both sides, and measures next to nothing.
 const POLICY: &str = "exact.scenarios = ['cost']\n[[rule]]\ntier = 'paired'\neffect = 'ignore'\n";
 
 impl Repository {
+    /// Returns a repository whose commits build, so that a base can be counted.
+    pub(super) fn buildable() -> Self {
+        let repository = Repository::new();
+        repository.commit_program("0", "", "");
+        repository.write("ci/policy.toml", &format!("{BRIEF_POLICY}{BUILD}"));
+        repository.commit();
+        repository
+    }
+
     /// Commits a program that prints `expression` if it is asked nothing, with more lines in its manifest, and these arguments for its build.
     pub(super) fn commit_program(&self, expression: &str, manifest: &str, arguments: &str) {
         self.write("Cargo.toml", &format!("{MANIFEST}{manifest}"));
@@ -157,7 +167,7 @@ fn a_second_gate_waits_for_the_folder_and_reports_the_commit_that_it_started_wit
 
 #[test]
 fn a_count_that_passes_only_under_the_edited_policy_is_declared_with_both_numbers() {
-    let repository = Repository::new();
+    let repository = Repository::buildable();
     let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 4";
     repository.write(
         "baselines/exact.json",
@@ -167,7 +177,8 @@ fn a_count_that_passes_only_under_the_edited_policy_is_declared_with_both_number
     for edit in ["tolerance = 0.5", "effect = 'ignore'"] {
         let policy = BRIEF_POLICY
             .replace("[exact]", &format!("[exact]\n{edit}"))
-            .replace("schedules = 2", "schedules = 1");
+            .replace("schedules = 2", "schedules = 1")
+            + BUILD;
         repository.write("ci/policy.toml", &policy);
         repository.commit();
         let (code, said) = repository.gate("--tier safety,exact --base HEAD^ --format markdown");

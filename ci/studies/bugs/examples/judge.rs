@@ -9,9 +9,9 @@ use anyhow::{Context, Result, bail};
 use consensus_bench::resources::CountingAllocator;
 use consensus_bench::suite::Suite;
 use consensus_bench_compare::policy::Policy;
-use consensus_bench_compare::verdict::{Finding, FindingVerdict, Tier};
-use consensus_bench_compare::view::format;
-use consensus_bench_compare::view::format::OutputFormat;
+use consensus_bench_compare::verdict::{Finding, Tier};
+use consensus_bench_gate::command::output;
+use consensus_bench_gate::command::output::OutputFormat;
 use consensus_bench_gate::{GateOptions, Programs, judge_built};
 
 /// Without it, the gate would say that the measured programs count no allocations.
@@ -41,9 +41,9 @@ fn main() -> Result<()> {
     let programs = Programs { base: base.into(), head: head.into() };
     let report = judge_built(&suite, &store, &options, &programs, |line| eprintln!("{line}"))?;
     for (format, extension) in FORMATS {
-        format::write(&report, format, Path::new(&format!("{stem}.{extension}")))?;
+        output::write(&report, format, Path::new(&format!("{stem}.{extension}")))?;
     }
-    let has_gain = report.findings().any(|finding| finding.verdict == FindingVerdict::Improved);
+    let has_gain = report.findings().any(Finding::is_gain);
     let summary = match (report.findings().any(Finding::is_loss), has_gain) {
         (true, true) => "mixed",
         (true, false) => "worse",

@@ -46,12 +46,10 @@ pub struct Selection<'a> {
     pub has_row: &'a dyn Fn(&ScenarioResult) -> bool,
     /// The benchmarks that need only the programs of both sides.
     pub wanted: Vec<Wanted>,
-}
-
-impl Default for Selection<'_> {
-    fn default() -> Self {
-        Selection { has_row: &|_| true, wanted: Vec::new() }
-    }
+    /// The rows that the user has named, each of which must exist.
+    pub named: &'a [String],
+    /// Whether every row of the head must be judged, even one that the base lacks or that no comparison can measure.
+    pub needs_all: bool,
 }
 
 /// Benchmarks of a protocol that neither side needs to have measured.
@@ -61,6 +59,8 @@ pub struct Wanted {
     pub protocol: String,
     /// Its settings in the head, if the head is this process.
     pub settings: BTreeMap<String, f64>,
+    /// The tunable and the value that both sides get beside their settings.
+    pub setting: Option<(String, f64)>,
     /// The benchmarks, or `None` for those of every comparison.
     pub benchmarks: Option<Vec<Benchmark>>,
 }

@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use crate::sides::ComparisonError;
+use crate::verdict::Omission;
 use consensus_bench_owned::{Proof, Temporary, remove};
 use consensus_bench_store::{ProgramError, Store, are_stripped_identical, write_with_symbols};
 
@@ -35,6 +36,18 @@ impl<'a> PreparedPrograms<'a> {
         Ok(path)
     }
 
+    /// Returns a copy of a program with its debug sections. The original may be removed or replaced before a profile needs it.
+    pub(super) fn with_debug_sections(&mut self, program: &Path) -> Result<PathBuf, ProgramError> {
+        let ready = self.prepare(program)?;
+        let path = ready.with_extension("debug");
+        if !self.ready.contains_key(&path) {
+            let copied = std::fs::copy(program, &path).inspect_err(|_| _ = remove(&path, Proof::Known));
+            copied.map_err(|source| ProgramError::Io { path: path.clone(), source })?;
+            self.ready.insert(path.clone(), ready);
+        }
+        Ok(path)
+    }
+
     /// Returns whether two prepared programs are identical in everything that runs.
     pub(crate) fn are_identical(&mut self, one: &Path, other: &Path) -> bool {
         *self.same.entry([one.into(), other.into()]).or_insert_with(|| are_stripped_identical(one, other))
@@ -56,11 +69,17 @@ impl<'a> PreparedPrograms<'a> {
     }
 }
 
-/// Returns the cause and the remedy if a program could not be prepared because the disk is full.
-pub(crate) fn lack_of_room(error: &ProgramError, home: &Path) -> Option<String> {
-    let ProgramError::Io { source, .. } = error else { return None };
-    matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
-        .then(|| ComparisonError::NoRoom(format!("{}: {source}", home.display())).to_string())
+/// Returns what it means for a check that the program of a side can't run, with the cause and the remedy.
+pub(super) fn omission_of(side: &str, error: &ProgramError, home: &Path) -> (Omission, String) {
+    match error {
+        ProgramError::Io { source, .. }
+            if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
+        {
+            (Omission::Error, ComparisonError::NoRoom(format!("{}: {source}", home.display())).to_string())
+        }
+        ProgramError::NoStage { .. } => (Omission::Error, error.to_string()),
+        _ => (Omission::UnusableBase, format!("{side}: {error}")),
+    }
 }
 
 #[cfg(test)]
@@ -68,11 +87,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_disk_is_told_from_a_missing_program() {
-        let reason = |kind: ErrorKind| {
-            lack_of_room(&ProgramError::Io { path: "000".into(), source: kind.into() }, Path::new("home"))
+    fn a_full_disk_is_an_error_of_the_machine_and_not_of_the_baseline() {
+        let of = |kind: ErrorKind| {
+            omission_of("base", &ProgramError::Io { path: "a".into(), source: kind.into() }, "home".as_ref())
         };
-        assert!(reason(ErrorKind::StorageFull).unwrap().contains("make room"));
-        assert_eq!(reason(ErrorKind::NotFound), None);
+        let (omission, reason) = of(ErrorKind::StorageFull);
+        assert!(omission == Omission::Error && reason.contains("make room"), "{reason}");
+        assert_eq!(of(ErrorKind::NotFound).0, Omission::UnusableBase);
     }
 }

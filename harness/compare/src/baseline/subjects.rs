@@ -6,9 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::benchmark::blocks::why_not_judged;
 use crate::benchmark::{Benchmark, is_standard, without_read_mode};
 use crate::edits::KnownChange;
+use crate::findings::Findings;
 use crate::pairing::{Host, Pairing};
-use crate::rows::{Comparison, RanRow, common_rows, describe_changes, name_of};
+use crate::rows::{Comparison, common_rows, describe_changes, name_of};
 use crate::sides::{BASE, HEAD, SideSetup};
+use crate::verdict::{Fact, Omission, RowName, Tier};
+use consensus_bench_data::exact_values::{exact_metrics, row_of};
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{Features, RowOfRun, RunResults, ScenarioResult};
 use consensus_bench_data::scenario::{Scenario, Work};
@@ -19,13 +22,16 @@ use consensus_bench_run::workloads::Workload;
 use consensus_bench_store::{ProgramError, features_of};
 use protocol_core::Family;
 
+use super::counts::pair_stored;
 use super::options::{RerunOptions, Wanted};
 use super::origins::are_built_alike;
-use super::outcome::not_run;
-use super::programs::{PreparedPrograms, lack_of_room};
+use super::programs::{PreparedPrograms, omission_of};
 use super::sides::{RecordedSide, current_program};
 use super::unbuilt::SourceChange;
 
+/// The benchmark of a finding on all benchmarks of a protocol.
+const ALL_BENCHMARKS: &str = "all";
+const NO_BUDGET_REASON: &str = "with `--budget 0s` the programs are not run again";
 /// Both sides would run the current build of a replica program.
 const PIPED_REASON: &str =
     "baselines do not store replica programs; use `gate --base`, or compare two manifests";
@@ -33,7 +39,9 @@ const PIPED_REASON: &str =
 /// The pairings so far, and what could not be paired.
 pub(crate) struct Subjects<'a> {
     sides: [RecordedSide<'a>; 2],
-    options: &'a RerunOptions<'a>,
+    /// Whether rows that no comparison can measure fail.
+    needs_all: bool,
+    pub(crate) options: &'a RerunOptions<'a>,
     /// The benchmarks of every comparison.
     listed: Vec<Benchmark>,
     programs: PreparedPrograms<'a>,
@@ -41,36 +49,34 @@ pub(crate) struct Subjects<'a> {
     changes: BTreeMap<String, KnownChange>,
     own_features: OnceCell<Option<Features>>,
     pub(crate) pairings: Vec<Pairing>,
-    /// The name of the stored row that each pairing judges, if it judges one.
-    pub(crate) stored_names: Vec<Option<String>>,
-    pub(crate) not_run: Vec<RanRow>,
-    /// The protocols of which a side has no row, each with the name of that side.
-    pub(crate) lacking: Vec<(&'a str, String)>,
-    pub(crate) lacks_program: bool,
-    /// The cause and the remedy, if the disk had no room for a program.
-    pub(crate) no_room: Option<String>,
+    /// The name of the stored row that each row of a pairing judges.
+    pub(crate) stored_names: BTreeMap<RowName, String>,
+    /// The stored rows whose counts both programs make again.
+    pub(crate) counted_again: BTreeSet<String>,
+    /// The findings on what could not be paired.
+    pub(crate) found: Findings,
     pub(crate) notes: Vec<String>,
 }
 
 impl<'a> Subjects<'a> {
     pub(crate) fn new(
         sides: [RecordedSide<'a>; 2],
+        needs_all: bool,
         options: &'a RerunOptions<'a>,
         listed: Vec<Benchmark>,
     ) -> Self {
         Subjects {
             sides,
+            needs_all,
             options,
             listed,
             programs: PreparedPrograms::new(options.store),
             changes: BTreeMap::new(),
             own_features: OnceCell::new(),
             pairings: Vec::new(),
-            stored_names: Vec::new(),
-            not_run: Vec::new(),
-            lacking: Vec::new(),
-            lacks_program: false,
-            no_room: None,
+            stored_names: BTreeMap::new(),
+            counted_again: BTreeSet::new(),
+            found: Findings::default(),
             notes: Vec::new(),
         }
     }
@@ -81,6 +87,11 @@ impl<'a> Subjects<'a> {
         let compared: BTreeSet<&String> = comparison.rows.iter().map(|row| &row.name).collect();
         let mut rows = common_rows(base.recorded, head.recorded);
         rows.retain(|(name, ..)| compared.contains(name));
+        if self.options.budget.is_zero() {
+            let timed =
+                rows.iter().map(|(_, _, of_head)| of_head.row).filter(|row| !row.scenario.work.is_virtual());
+            return timed.for_each(|row| self.add_unmeasurable(&row_of(row), NO_BUDGET_REASON));
+        }
         for of_head in head.recorded.rows().filter(|one| is_standard(&one.row.scenario)) {
             let place = comparison.only_in_b.iter().position(|name| *name == name_of(of_head.row));
             let of_base =
@@ -109,15 +120,22 @@ impl<'a> Subjects<'a> {
             let is_headline = matches!(scenario.work, Work::FixedWork(_))
                 && !is_standard(scenario)
                 && !is_durable(of_head.row);
-            if is_headline
+            if !(is_headline
                 && of_head.row.variant.is_empty()
                 && !is_piped(of_head.row)
-                && protocols.insert(protocol)
-                && let Ok(pairing) = self.pair_rows([*of_base, *of_head])
+                && protocols.insert(protocol))
             {
-                let mut pairing = pairing.with_listed(&self.listed);
-                pairing.benchmarks.retain(|one| !of_scenario.contains_key(&(one.name(), protocol.as_str())));
-                self.push(pairing, None);
+                continue;
+            }
+            match self.pair_rows([*of_base, *of_head]) {
+                Ok(pairing) => {
+                    let mut pairing = pairing.with_listed(&self.listed);
+                    pairing
+                        .benchmarks
+                        .retain(|one| !of_scenario.contains_key(&(one.name(), protocol.as_str())));
+                    self.pairings.push(pairing);
+                }
+                Err(error) => self.add_lost(&row_of(of_head.row), error),
             }
         }
     }
@@ -145,6 +163,7 @@ impl<'a> Subjects<'a> {
                 self.add_wanted(&Wanted {
                     protocol: protocol.into(),
                     settings,
+                    setting: None,
                     benchmarks: Some(benchmarks),
                 });
             }
@@ -156,9 +175,8 @@ impl<'a> Subjects<'a> {
         let scenario = if is_standard(&row.scenario) { &row.scenario } else { &rows[BASE].row.scenario };
         let is_timed = !scenario.work.is_virtual();
         let benchmark = match why_not_judged(scenario).or(is_piped(row).then_some(PIPED_REASON)) {
-            Some(reason) => {
-                return self.not_run.extend(is_timed.then(|| not_run(name, reason.into(), false)));
-            }
+            Some(reason) if is_timed => return self.add_unmeasurable(&row_of(row), reason),
+            Some(_) => return,
             None if is_standard(scenario) => Benchmark::of(scenario.clone()),
             None if is_timed => Benchmark::Timed {
                 scenario: scenario.clone().into(),
@@ -182,35 +200,48 @@ impl<'a> Subjects<'a> {
                 if is_ambiguous {
                     pairing.name += &format!("/{}-{}", row.network_name(), scenario.storage.name());
                 }
-                self.push(
-                    Pairing { benchmarks: vec![benchmark], ..pairing },
-                    judges_row.then(|| name.into()),
-                );
+                if judges_row {
+                    self.stored_names.insert(pairing.row(benchmark.name()).into(), name.into());
+                    self.counted_again.extend((!pairing.is_same).then(|| name.into()));
+                }
+                self.pairings.push(Pairing { benchmarks: vec![benchmark], ..pairing });
             }
-            Err(error) if judges_row => self.add_lost(name, error),
-            Err(LostProgram { side, error }) => {
-                self.notes.push(format!("The CPU time of {name} is not compared: {side}: {error}."))
+            // The stored counts judge such a row, and a committed baseline or a run keeps no program for more.
+            Err(LostProgram { side, error }) if !judges_row && is_never_kept(&error) => {
+                self.notes.push(format!("The CPU time of {} is not compared: {side}: {error}.", row_of(row)));
             }
+            Err(LostProgram { error, .. })
+                if !is_timed
+                    && is_never_kept(&error)
+                    && rows[BASE].row.scenario.name == row.scenario.name => {}
+            Err(error) => self.add_lost(&row_of(row), error),
         }
     }
 
     /// Adds benchmarks that need no rows of their own.
     pub(crate) fn add_wanted(&mut self, wanted: &Wanted) {
-        let Wanted { protocol, settings, benchmarks } = wanted.clone();
+        let Wanted { protocol, settings, setting, benchmarks } = wanted.clone();
+        let all = format!("{ALL_BENCHMARKS}/{protocol}");
+        if self.options.budget.is_zero() {
+            return self.add_unmeasurable(&all, NO_BUDGET_REASON);
+        }
+        let lacking = |side: RecordedSide<'_>| {
+            format!("baseline `{}` lacks {protocol}: save it again", side.recorded.name)
+        };
         let [base, head] = self.sides;
         let store = self.options.store;
         let Some(of_base) = base.row_for(store, &protocol) else {
-            return self.lacking.push((&base.recorded.name, protocol));
+            return self.add_unusable(&all, &lacking(base));
         };
         if is_piped(of_base.row) {
-            return self.not_run.push(not_run(&protocol, PIPED_REASON.into(), false));
+            return self.add_unmeasurable(&all, PIPED_REASON);
         }
         let of_head = match (head.reference, head.row_for(store, &protocol)) {
             (None, _) => {
                 current_program().map(|program| SideSetup { program, protocol: protocol.clone(), settings })
             }
             (_, Some(row)) => head.setup_of(store, row),
-            (_, None) => return self.lacking.push((&head.recorded.name, protocol)),
+            (_, None) => return self.add_unusable(&all, &lacking(head)),
         };
         let mut pairing = match (self.pair(of_base, of_head), benchmarks) {
             (Ok(pairing), Some(benchmarks)) => Pairing { benchmarks, ..pairing },
@@ -221,8 +252,9 @@ impl<'a> Subjects<'a> {
                 pairing.benchmarks.extend(stand_ins);
                 pairing
             }
-            (Err(error), _) => return self.add_lost(&protocol, error),
+            (Err(error), _) => return self.add_lost(&all, error),
         };
+        let first = self.pairings.len();
         self.note_borrowed_settings(of_base.row, &pairing);
         let usual_head =
             SideSetup { program: pairing.debug_programs[HEAD].clone(), ..pairing.sides[HEAD].clone() };
@@ -234,11 +266,30 @@ impl<'a> Subjects<'a> {
             }
             let of_head = own[HEAD].map_or_else(|| Ok(usual_head.clone()), |row| head.setup_of(store, row));
             match self.pair(own[BASE].unwrap_or(of_base), of_head) {
-                Ok(apart) => self.push(Pairing { benchmarks: vec![benchmark], ..apart }, None),
+                Ok(apart) => self.pairings.push(Pairing { benchmarks: vec![benchmark], ..apart }),
                 Err(error) => self.add_lost(&format!("{}/{protocol}", benchmark.name()), error),
             }
         }
-        self.push(pairing, None);
+        self.pairings.push(pairing);
+        if let Some((name, value)) = setting {
+            self.pairings[first..]
+                .iter_mut()
+                .for_each(|pairing| *pairing = pairing.with_setting(&name, value).1);
+        }
+    }
+
+    /// Adds the stored counts of a row in virtual time, which get a verdict even if no program was kept.
+    pub(crate) fn add_stored_counts(&mut self, rows: [RowOfRun<'_>; 2]) {
+        let store = self.options.store;
+        let pairing = pair_stored(self.sides, rows, store);
+        let differ = exact_metrics(rows[BASE].row) != exact_metrics(rows[HEAD].row);
+        // Without the program that was kept, fresh seeds can't confirm a difference.
+        if let Some(Err(error)) = differ.then(|| self.sides[BASE].setup_of(store, rows[BASE]))
+            && !is_never_kept(&error)
+        {
+            self.add_lost(&row_of(rows[HEAD].row), LostProgram { side: "base", error });
+        }
+        self.pairings.push(pairing);
     }
 
     /// Returns the change of sources between the runs of two rows, if both are the same program even so. Without a row, the head
@@ -278,20 +329,22 @@ impl<'a> Subjects<'a> {
         }
     }
 
-    fn push(&mut self, pairing: Pairing, stored_name: Option<String>) {
-        self.pairings.push(pairing);
-        self.stored_names.push(stored_name);
+    fn omit(&mut self, row: &str, omission: Omission, reason: &str) {
+        self.found.add(Tier::Paired, row, Fact::Omitted(omission), reason, self.options.policy);
     }
 
-    fn add_lost(&mut self, name: &str, LostProgram { side, error }: LostProgram) {
-        if let Some(reason) = lack_of_room(&error, &self.options.store.home) {
-            self.no_room = Some(reason);
-            return self.not_run.push(not_run(name, "the disk is full".into(), false));
-        }
-        self.lacks_program |= matches!(error, ProgramError::NeverKept);
-        let is_lost = error.is_of_a_kept_program()
-            || matches!(error, ProgramError::Io { .. } | ProgramError::NoStage { .. });
-        self.not_run.push(not_run(name, format!("{side}: {error}"), is_lost));
+    /// Fails the check of a row that the baseline can't serve.
+    pub(crate) fn add_unusable(&mut self, row: &str, reason: &str) {
+        self.omit(row, Omission::UnusableBase, reason);
+    }
+
+    fn add_unmeasurable(&mut self, row: &str, reason: &str) {
+        self.omit(row, if self.needs_all { Omission::UnusableBase } else { Omission::Unsupported }, reason);
+    }
+
+    fn add_lost(&mut self, row: &str, LostProgram { side, error }: LostProgram) {
+        let (omission, reason) = omission_of(side, &error, &self.options.store.home);
+        self.omit(row, omission, &reason);
     }
 
     fn pair_rows(&mut self, rows: [RowOfRun<'_>; 2]) -> Result<Pairing, LostProgram> {
@@ -307,7 +360,7 @@ impl<'a> Subjects<'a> {
         let lost = |side| move |error| LostProgram { side, error };
         let mut base = self.sides[BASE].setup_of(self.options.store, of_base).map_err(lost("base"))?;
         let mut head = head.map_err(lost("head"))?;
-        let debug_programs = [&base, &head].map(|side| side.program.clone());
+        let mut debug_programs = [&base, &head].map(|side| side.program.clone());
         base.program = self.programs.prepare(&base.program).map_err(lost("base"))?;
         head.program = self.programs.prepare(&head.program).map_err(lost("head"))?;
         let known = (self.options.known)(&base.protocol);
@@ -322,6 +375,9 @@ impl<'a> Subjects<'a> {
         let may_be_same =
             host != Host::Servers && self.options.planted.is_none() && base.settings == head.settings;
         let is_same = may_be_same && self.programs.are_identical(&base.program, &head.program);
+        for (program, side) in debug_programs.iter_mut().zip(["base", "head"]).filter(|_| !is_same) {
+            *program = self.programs.with_debug_sections(program).map_err(lost(side))?;
+        }
         let is_gossip = of_base.row.family == Family::Gossip.name();
         let KnownChange { unreached, edits } =
             if is_same { KnownChange::default() } else { self.change(of_base) };
@@ -402,6 +458,11 @@ fn stand_in(row: &ScenarioResult, pairing: &Pairing) -> Option<Benchmark> {
         scenario: Scenario { work, ..row.scenario.clone() }.into(),
         stored: Some(row.clone().into()),
     })
+}
+
+/// Returns whether a side has no program because none was meant to be kept, and not because one was lost.
+fn is_never_kept(error: &ProgramError) -> bool {
+    !(error.is_of_a_kept_program() || matches!(error, ProgramError::Io { .. } | ProgramError::NoStage { .. }))
 }
 
 fn is_piped(row: &ScenarioResult) -> bool {

@@ -3,6 +3,7 @@
 use std::hint::black_box;
 use std::sync::mpsc;
 
+use consensus_bench_data::machine::live_threads;
 use consensus_bench_process::child::in_forked_process;
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::suite::Suite;
@@ -21,9 +22,14 @@ pub fn run_warmed(suite: &Suite, runs: &[(WorkloadsRequest, u64)]) -> Result<Vec
     let Some((first, _)) = runs.first() else { return Ok(Vec::new()) };
     keep_free_pages();
     let protocol = suite.get(&first.protocol)?;
+    let threads = live_threads();
     let paths = [FAILOVER, SMALL_WRITES].into_iter().filter_map(CodePath::named);
     if let Some(path) = paths.into_iter().find(|path| path.is_taken_by(protocol)) {
         end_of_a_workload(Workload::Path(path).run_unchecked(protocol, PLAIN_SEED, || ()));
+    }
+    // A copy of the process lacks the other threads, and would wait for them for ever.
+    if live_threads() > threads {
+        return Err(std::io::Error::other("its library starts threads of its own").into());
     }
     let mut processes = Vec::new();
     for (asked, seed) in runs {

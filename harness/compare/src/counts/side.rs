@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::machine::live_threads;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::stored::StoredWork;
 use consensus_bench_process::child::{ChildError, ask};
@@ -190,6 +191,7 @@ impl SeedsRequest {
     pub fn answer(&self, suite: &Suite) -> Result<Vec<WorkloadOutcome>, WorkloadsError> {
         let (protocol, workloads) = self.asked.resolve(suite)?;
         keep_free_pages();
+        let threads = live_threads();
         let mut outcomes = Vec::new();
         for workload in &workloads {
             let counted = match workload {
@@ -209,6 +211,12 @@ impl SeedsRequest {
                     seed,
                     self.asked.timed_runs,
                 )));
+            }
+        }
+        let starts_threads = live_threads() > threads;
+        for outcome in &mut outcomes {
+            if let WorkloadOutcome::Measured(costs) = outcome {
+                costs.starts_threads = starts_threads;
             }
         }
         Ok(outcomes)

@@ -10,7 +10,7 @@ use super::runs::{Run, Runs};
 use crate::observer::{CountedRuns, Division};
 use crate::pairing::{CompareOptions, Pairing};
 use crate::seeds::SeededRow;
-use crate::verdict::{Finding, FindingVerdict, LibraryChange, Tier, TierReport, empty_report};
+use crate::verdict::{Change, Finding, FindingVerdict, LibraryChange, Tier, TierReport};
 
 /// The least change of the library's own instructions that a summary shows, as a share and as a number.
 const MIN_LIBRARY_CHANGE: f64 = 0.01;
@@ -50,7 +50,7 @@ impl<'a> CountedRow<'a> {
         let rule = policy.instructions_rule(&seeded.name, surveyed.behaves_alike());
         let rule =
             CountRule { tolerance: rule.tolerance.max(options.overrides.tolerance.unwrap_or(0.0)), ..rule };
-        let judged = empty_report(Tier::Instructions);
+        let judged = TierReport::new(Tier::Instructions);
         CountedRow {
             index,
             pairing,
@@ -105,7 +105,7 @@ impl<'a> CountedRow<'a> {
 
     /// Returns whether fresh seeds have confirmed the change.
     pub(super) fn is_confirmed(&self) -> bool {
-        self.judged.findings.iter().any(is_change)
+        self.judged.findings.iter().any(|one| one.is_loss() || one.is_gain())
     }
 
     /// Returns the function behind the change, if both sides behave alike.
@@ -142,11 +142,7 @@ impl<'a> CountedRow<'a> {
     /// Returns the report on the fresh seeds.
     pub(super) fn confirmed_report(&self) -> TierReport {
         let mut report = self.judged.clone();
-        report
-            .findings
-            .iter_mut()
-            .filter(|finding| finding.metric.is_some())
-            .for_each(|finding| self.explain(finding));
+        report.findings.iter_mut().filter_map(Finding::change_mut).for_each(|change| self.explain(change));
         report
     }
 
@@ -161,33 +157,29 @@ impl<'a> CountedRow<'a> {
         let metric = TOTAL_INSTRUCTIONS.to_string();
         let count = JudgedCount { metric, verdict, base: Some(base), head: Some(head), shift: None, reason };
         let mut finding = self.seeded.finding(self.rule, count);
-        self.explain(&mut finding);
-        TierReport { judged: 1, findings: vec![finding], ..empty_report(Tier::Instructions) }
+        finding.change_mut().into_iter().for_each(|change| self.explain(change));
+        TierReport { judged: 1, findings: vec![finding], ..TierReport::new(Tier::Instructions) }
     }
 
     /// Adds the library's change, and the functions behind the change that a summary shows.
-    fn explain(&self, finding: &mut Finding) {
+    fn explain(&self, change: &mut Change) {
         let [before, after] = self.division.library;
         let added = after - before;
         // Less in the whole means that work has only moved between the library and its adapter.
         let shows_in_whole = (self.totals[HEAD] - self.totals[BASE]) / added >= 0.5;
-        let is_notable = finding.verdict == FindingVerdict::Passed
+        let is_notable = change.verdict == FindingVerdict::Passed
             && self.surveyed.behaves_alike()
             && added.abs() >= MIN_LIBRARY_INSTRUCTIONS.max(MIN_LIBRARY_CHANGE * before)
             && shows_in_whole;
         let library =
             (before > 0.0 && after > 0.0).then_some(LibraryChange { relative: added / before, is_notable });
-        if is_change(finding) {
-            finding.explanation = self.division.of_whole.clone();
+        if matches!(change.verdict, FindingVerdict::Regressed | FindingVerdict::Improved) {
+            change.explanation = self.division.of_whole.clone();
         } else if is_notable && library.is_some() {
-            finding.explanation = self.division.of_library.clone();
+            change.explanation = self.division.of_library.clone();
         }
-        finding.explanation.library = library;
+        change.explanation.library = library;
     }
-}
-
-fn is_change(finding: &Finding) -> bool {
-    matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
 }
 
 fn values_of(total: f64) -> Values {

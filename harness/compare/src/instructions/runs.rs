@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use crate::counts::side::{END_OF_WORKLOAD, SURVEY_TIMEOUT};
 use crate::request::{ChildRequest, WorkloadsRequest};
 use crate::sides::{BASE, ComparisonError, HEAD, SideSetup, on_all_cores};
-use consensus_bench_callgrind::{Executed, NO_SYMBOLS, can_disable_aslr, command};
+use consensus_bench_callgrind::{Executed, NO_SYMBOLS, command};
 use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::child::{ChildError, ask_within};
@@ -48,7 +49,7 @@ pub(super) struct Runs {
 impl Runs {
     /// Prepares the runs of two programs.
     pub(super) fn new(programs: [&Path; 2], valgrind: &str) -> Runs {
-        let tool = format!("{valgrind} {}", can_disable_aslr());
+        let tool = format!("{valgrind} {:?}", callgrind_for("".as_ref(), "".as_ref()));
         let home = consensus_bench_command::store().home;
         Runs {
             kept: programs.map(|program| KeptCounts::of(&home, program, &tool)),
@@ -110,8 +111,7 @@ impl Runs {
         let failed = |reason: String| ChildError::Failed { program: program.clone(), reason };
         let folder = Temporary::folder().map_err(|error| failed(error.to_string()))?;
         let file = folder.path().join("counts");
-        let options = [format!("--zero-before=*{END_OF_WORKLOAD}*")];
-        let callgrind = command(program, METERED_FUNCTION, &file.with_extension("%p"), &options);
+        let callgrind = callgrind_for(program, &file.with_extension("%p"));
         let request =
             ChildRequest::Warmed { runs: runs.iter().map(|run| (run.request(), run.seed)).collect() };
         let extensions: Vec<u32> = ask_within(callgrind, program, &request, SURVEY_TIMEOUT)?;
@@ -133,4 +133,8 @@ impl Runs {
         }
         Ok(())
     }
+}
+
+fn callgrind_for(program: &Path, file: &Path) -> Command {
+    command(program, METERED_FUNCTION, file, &[format!("--zero-before=*{END_OF_WORKLOAD}*")])
 }

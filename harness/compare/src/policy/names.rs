@@ -80,7 +80,7 @@ impl Policy {
         for (number, rule) in self.numbered_own_rules() {
             // Only a run shows the metrics of a scenario in virtual time, but their quantities are known.
             let mut counts =
-                counted.iter().filter(|one| one.metric.is_some() && rule.matches_row(&one.row)).peekable();
+                counted.iter().filter(|one| one.change().is_some() && rule.matches_row(&one.row)).peekable();
             let has_quantity = match has_wildcard(&rule.metric) {
                 true => {
                     rule.effect == Some(VerdictEffect::Ignore)

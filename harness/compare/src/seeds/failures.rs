@@ -7,8 +7,8 @@ use crate::timings::workloads::SURVEY_SEEDS;
 use consensus_bench_run::workloads::WorkloadOutcome;
 
 use super::SeededRow;
-use crate::findings::unfinished_finding;
-use crate::verdict::{Finding, FindingVerdict, VerdictEffect};
+use crate::findings::{fact_of, row_finding};
+use crate::verdict::{Excuse, Fact, Finding, Omission};
 
 /// The number of seeds under which the head's failures are counted.
 const SEEDS: u64 = 72;
@@ -26,7 +26,7 @@ impl SeededRow<'_> {
             CountError::Seed { side: BASE, seed, outcome } => self.after_failure_of_base(&(seed, outcome)),
             CountError::Seed { seed, outcome, .. } => self.after_failure_of_head(&(seed, outcome)),
         };
-        found.unwrap_or_else(|error| unfinished_finding(self.tier, &self.name, &error, self.policy))
+        found.unwrap_or_else(|error| self.about(fact_of(&error), &error.to_string()))
     }
 
     /// Returns the finding that blocks if both sides fail under the plain seed, but the base far less often than the head.
@@ -36,38 +36,35 @@ impl SeededRow<'_> {
         again.first()?.costs()?;
         let found =
             self.failure(CountError::Seed { side: HEAD, seed: SURVEY_SEEDS[0], outcome: outcome.clone() });
-        (found.verdict != FindingVerdict::Inconclusive).then_some(found)
+        (found.excuse.is_none() && found.omission() != Some(Omission::OldBase)).then_some(found)
     }
 
     fn after_failure_of_base(&self, of_base: &Failure) -> Result<Finding, ComparisonError> {
         let of_head = self.failures(HEAD, 0)?;
         match of_head.iter().min_by_key(|failure| !is_violation(failure)) {
             Some(worst) => self.after_failure_of_head(worst),
-            None => Ok(self.excused(describe("base", of_base, ""))),
+            None => Ok(self.about(Fact::Omitted(Omission::OldBase), &describe("base", of_base, ""))),
         }
     }
 
     fn after_failure_of_head(&self, failure: &Failure) -> Result<Finding, ComparisonError> {
         let is_unsafe = is_violation(failure);
-        let excuse = if is_unsafe && !self.policy.tolerates_known() {
-            None
-        } else if self.sides[BASE].is_none() {
-            (!is_unsafe).then_some(", which the base lacks")
-        } else {
-            self.fails_in_base_too(is_unsafe)?.then_some(", and the base fails about as often")
-        };
-        let reason = describe("head", failure, excuse.unwrap_or_default());
-        let (verdict, effect) = match excuse {
-            Some(_) => return Ok(self.excused(reason)),
-            None if is_unsafe => (FindingVerdict::Unsafe, self.policy.safety.effect),
-            None => (FindingVerdict::Missing, self.effect_of("")),
-        };
-        Ok(Finding { verdict, reason: Some(reason), ..Finding::about(&self.name, effect) })
+        let fact = if is_unsafe { Fact::Violation(None) } else { Fact::Failure };
+        if self.sides[BASE].is_none() && !is_unsafe {
+            let reason = describe("head", failure, ", which the base can't run without its program");
+            return Ok(self.about(Fact::Omitted(Omission::UnusableBase), &reason));
+        }
+        let may_be_known = self.sides[BASE].is_some() && (!is_unsafe || self.policy.tolerates_known());
+        if may_be_known && self.fails_in_base_too(is_unsafe)? {
+            let reason = describe("head", failure, ", and the base fails about as often");
+            return Ok(self.about(fact, &reason).excused(Excuse::Known));
+        }
+        Ok(self.about(fact, &describe("head", failure, "")))
     }
 
-    fn excused(&self, reason: String) -> Finding {
-        let about = Finding::about(&self.name, VerdictEffect::Warn);
-        Finding { verdict: FindingVerdict::Inconclusive, reason: Some(reason), ..about }
+    /// Returns a finding about the whole row.
+    pub(crate) fn about(&self, fact: Fact, reason: &str) -> Finding {
+        row_finding(self.tier, &self.name, fact, reason, self.policy)
     }
 
     /// Returns whether the base fails at least a quarter as often as the head.

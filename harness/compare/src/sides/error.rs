@@ -1,11 +1,6 @@
 //! The reasons why a comparison has no verdict.
 
-use std::path::PathBuf;
-
-use consensus_bench_command::exit_codes;
-use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_process::child::ChildError;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use thiserror::Error;
 
 use super::{HEAD, SideSetup};
@@ -87,20 +82,6 @@ impl ComparisonError {
         matches!(self, Base(SideFailure::TimedOut, _) | Head(SideFailure::TimedOut, _))
     }
 
-    /// Returns the exit code that applies regardless of the verdicts. A base that refuses one measurement
-    /// fails nothing.
-    pub fn exit_code(&self) -> u8 {
-        match self {
-            ComparisonError::Head(SideFailure::Unsafe, _) => EXIT_UNSAFE,
-            ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _)
-            | ComparisonError::NoRoom(_) => EXIT_TOOL,
-            ComparisonError::Base(SideFailure::Failed | SideFailure::TimedOut | SideFailure::Unsafe, _) => {
-                EXIT_BASELINE
-            }
-            _ => EXIT_OK,
-        }
-    }
-
     /// Returns the most important error of a round. A violation of the head comes first, and any other failure counts
     /// against the head only if the base runs.
     pub fn first_of(errors: impl IntoIterator<Item = ComparisonError>) -> Option<ComparisonError> {
@@ -109,41 +90,5 @@ impl ComparisonError {
             ComparisonError::Head(..) => 2,
             _ => 1,
         })
-    }
-}
-
-/// The reason why a block could not be measured.
-#[derive(Debug, Error)]
-#[allow(missing_docs)]
-pub enum PairError {
-    /// The program can't be started.
-    #[error("{}: can't be started: {source}", program.display())]
-    NotStarted { program: PathBuf, source: std::io::Error },
-    #[error("{arm}: {protocol}: {reason}")]
-    Failed {
-        arm: String,
-        protocol: String,
-        /// The last line that the program printed.
-        reason: String,
-    },
-    /// The run violated a guarantee, so it has no numbers.
-    #[error("{arm}: {protocol}: SAFETY VIOLATION: {reason}")]
-    Unsafe {
-        arm: String,
-        protocol: String,
-        /// The last line that the program printed.
-        reason: String,
-    },
-    /// The program's commit does not support blocks, or supports another version of them.
-    #[error("{arm}: its program can't measure this kind of block ({reason}): compare with a later commit")]
-    NoBlock { arm: String, reason: String },
-    #[error("interrupted")]
-    Interrupted,
-}
-
-exit_codes! {
-    PairError {
-        PairError::Interrupted => EXIT_INTERRUPTED,
-        _ => EXIT_TOOL,
     }
 }

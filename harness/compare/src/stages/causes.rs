@@ -9,7 +9,7 @@ use consensus_bench_run::workloads::COUNTS;
 
 use crate::findings::Findings;
 use crate::pairing::{Host, Pairing};
-use crate::verdict::{Explanation, Finding, FindingVerdict, RowName, Tier, size_of_change};
+use crate::verdict::{Explanation, Finding, Omission, RowName, Tier};
 
 /// The most timings that are profiled.
 const MAX_TIMINGS: usize = 12;
@@ -33,12 +33,11 @@ pub(crate) fn of_counts<'a>(
     if pairing.host != Host::Library || pairing.head_here.is_some() {
         return Vec::new();
     }
-    let regressed =
-        found.counts.findings.iter().enumerate().filter(|(_, one)| one.verdict == FindingVerdict::Regressed);
+    let regressed = found.counts.findings.iter().enumerate().filter(|(_, one)| one.is_loss());
     let candidates = regressed.filter_map(|(place, finding)| {
         let one = surveyed.iter().find(|one| finding.row == pairing.row(one.workload.name()))?;
         let key = COUNTS.into_iter().find(|key| finding.is_on(key))?;
-        let values = one.values_that_show(key.name(), finding.head? - finding.base?)?;
+        let values = one.values_that_show(key.name(), finding.change()?.head? - finding.change()?.base?)?;
         let regression = Regression::Count { workload: &one.workload, key, values };
         Some(Candidate { pairing: index, tier: Tier::Exact, finding: place, regression })
     });
@@ -57,33 +56,42 @@ pub(crate) fn add_causes(
         .into_iter()
         .map(|one| (found[one.pairing].of_tier(one.tier).findings[one.finding].clone(), one))
         .collect();
-    sized.sort_by(|a, b| size_of_change(&b.0).total_cmp(&size_of_change(&a.0)));
+    sized.sort_by(|a, b| b.0.size().total_cmp(&a.0.size()));
     let mut seen = BTreeMap::<_, usize>::new();
     let mut ranked = Vec::new();
     for (finding, one) in &sized {
-        let rank = seen.entry((&pairings[one.pairing].name, &finding.metric)).or_default();
+        let rank = seen.entry((&pairings[one.pairing].name, finding.metric())).or_default();
         *rank += 1;
         ranked.push((*rank, one));
     }
     ranked.sort_by_key(|(rank, _)| *rank);
+    // A comparison that a loss has ended needs its function only once.
+    ranked.retain(|(rank, one)| *rank == 1 || !is_settled(&found[one.pairing]));
     let counts = ranked.iter().filter(|(rank, one)| one.tier == Tier::Exact && *rank == 1);
     let timings = ranked.iter().filter(|(_, one)| one.tier == Tier::Paired);
     for (_, one) in counts.chain(timings.take(MAX_TIMINGS)) {
         let finding = &mut found[one.pairing].of_tier(one.tier).findings[one.finding];
-        finding.explanation = profile(&pairings[one.pairing], &finding.row, one.regression);
+        let explanation = profile(&pairings[one.pairing], &finding.row, one.regression);
+        finding.change_mut().into_iter().for_each(|change| change.explanation = explanation.clone());
     }
     found.iter_mut().for_each(|found| blame_followers(&mut found.timings.findings));
+}
+
+fn is_settled(found: &Findings) -> bool {
+    found.timings.findings.iter().any(|finding| finding.omission() == Some(Omission::Settled))
 }
 
 /// Gives a loss of throughput or response time the function behind the CPU time of its own row, from which it follows.
 fn blame_followers(timings: &mut [Finding]) {
     let of_cpu = timings.iter().filter(|finding| finding.is_on(CPU_NS_PER_COMMIT));
-    let functions: BTreeMap<RowName, String> = of_cpu
-        .filter_map(|finding| Some((finding.row.clone(), finding.explanation.function.clone()?)))
-        .collect();
-    for finding in timings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed) {
-        if [THROUGHPUT_PER_S, RESPONSE_NS_P50, RESPONSE_NS_P99].iter().any(|key| finding.is_on(key)) {
-            finding.explanation.function = functions.get(&finding.row).cloned();
+    let functions: BTreeMap<RowName, String> =
+        of_cpu.filter_map(|one| Some((one.row.clone(), one.function()?.into()))).collect();
+    for finding in timings.iter_mut().filter(|finding| finding.is_loss()) {
+        let follows =
+            [THROUGHPUT_PER_S, RESPONSE_NS_P50, RESPONSE_NS_P99].iter().any(|key| finding.is_on(key));
+        let function = functions.get(&finding.row).cloned();
+        if let Some(change) = finding.change_mut().filter(|_| follows) {
+            change.explanation.function = function;
         }
     }
 }

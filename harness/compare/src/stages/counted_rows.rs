@@ -62,15 +62,15 @@ pub(crate) fn judge_rows(
 /// the simulator's buffers.
 pub(crate) fn across_harnesses(mut report: TierReport, work: &Work) -> TierReport {
     for finding in &mut report.findings {
-        let reason = match &finding.metric {
+        let reason = match finding.metric() {
             Some(key) if key.has_quantity_of(metric::ALLOCATED_BYTES_PER_COMMIT) => {
                 "it includes the buffers of two different simulators"
             }
             Some(_) if *work != Work::Path => "two different harnesses chose the requests that count",
             _ => continue,
         };
-        if matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Improved) {
-            finding.verdict = FindingVerdict::Inconclusive;
+        if finding.is_loss() || finding.is_gain() {
+            finding.change_mut().into_iter().for_each(|change| change.verdict = FindingVerdict::Inconclusive);
             finding.effect = VerdictEffect::Warn;
             finding.reason = Some(reason.into());
         }
@@ -124,16 +124,19 @@ fn judge_row_counts(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::verdict::{Finding, empty_report};
+    use crate::verdict::{Change, Fact, Finding};
 
     #[test]
     fn across_harnesses_only_the_counts_of_a_script_block() {
-        let findings = ["allocated_bytes_per_commit", "allocations_per_commit"].map(|name| Finding {
-            metric: Some(Key::parse(&format!("lan_replicas_13_clients_64_{name}"))),
-            verdict: FindingVerdict::Regressed,
-            ..Finding::about("wan/a", VerdictEffect::Block)
+        let findings = ["allocated_bytes_per_commit", "allocations_per_commit"].map(|name| {
+            let change = Change::of(&Key::parse(&format!("lan_replicas_13_clients_64_{name}")));
+            Finding::new(
+                "wan/a",
+                Fact::Change(change.judged(FindingVerdict::Regressed, [1.0, 2.0])),
+                VerdictEffect::Block,
+            )
         });
-        let report = TierReport { findings: findings.into(), ..empty_report(Tier::Exact) };
+        let report = TierReport { findings: findings.into(), ..TierReport::new(Tier::Exact) };
         let effects = |work| {
             across_harnesses(report.clone(), &work).findings.iter().map(|one| one.effect).collect::<Vec<_>>()
         };

@@ -3,21 +3,21 @@
 
 use std::sync::Arc;
 
-use crate::sides::{ComparisonError, HEAD};
+use crate::sides::BASE;
+use crate::sides::HEAD;
 use crate::timings::workloads::Surveyed;
 use consensus_bench_callgrind::Executed;
+use consensus_bench_run::workloads::Workload;
 use consensus_bench_run::workloads::WorkloadOutcome;
 
 use super::counts;
-use crate::benchmark::{Benchmark, PATHS_NAME};
+use crate::benchmark::PATHS_NAME;
 use crate::findings::Findings;
 use crate::instructions::{Counter, Subject};
 use crate::observer::Observer;
 use crate::pairing::{CompareOptions, Pairing};
 use crate::surveys::Surveys;
-use crate::verdict::{
-    Finding, FindingVerdict, Tier, TierStatus, VerdictEffect, size_of_change, worsening_of,
-};
+use crate::verdict::{Fact, Finding, FindingVerdict, Objection, Omission, Tier, TierStatus, VerdictEffect};
 
 /// The stages that count.
 pub(crate) struct Stages<'a> {
@@ -58,6 +58,16 @@ impl Stages<'_> {
             counted.push(CountedPairing { index, surveyed, is_reached: pairing.is_reached || differs });
         }
         self.tell_largest_loss(indices.iter().flat_map(|&index| &found[index].counts.findings));
+        for one in counted.iter().filter(|one| !one.is_reached) {
+            let pairing = &pairings[one.index];
+            for benchmark in &pairing.benchmarks {
+                found[one.index].excuse(
+                    Tier::Instructions,
+                    &pairing.row(benchmark.name()),
+                    Omission::Unreached,
+                );
+            }
+        }
         let reached = || counted.iter().filter(|one| one.is_reached);
         let mut counter = Counter::new(self.options, self.observer, self.surveys);
         if self.options.judges(Tier::Instructions) {
@@ -89,6 +99,10 @@ impl Stages<'_> {
         // A setting under which the base fails too blocks nothing.
         let options = CompareOptions { tolerates_known: true, ..*self.options };
         let mut varied = [Findings::default()];
+        for (varied_pairing, error) in &variants.failures {
+            let tier = options.first_tier().unwrap_or(Tier::Exact);
+            varied[0].add_failure(tier, &varied_pairing.row(PATHS_NAME), error, options.policy);
+        }
         let with_survey = |pairing| Some((pairing, self.judge_counts(pairing, &options, &mut varied[0])?));
         let surveyed: Vec<(&Pairing, Vec<Surveyed>)> =
             variants.pairings.iter().filter_map(with_survey).collect();
@@ -103,7 +117,7 @@ impl Stages<'_> {
         let [mut varied] = varied;
         soften_trades(&mut varied.instructions.findings, &surveyed);
         for tier in [&mut varied.counts, &mut varied.instructions] {
-            tier.findings.retain(|one| one.verdict != FindingVerdict::Passed || one.shows_library());
+            tier.findings.retain(|one| one.verdict() != FindingVerdict::Passed || one.shows_library());
         }
         varied.counts.notes.extend(variants.notes.into_iter().filter(|_| self.options.judges(Tier::Exact)));
         found.include(varied);
@@ -116,13 +130,28 @@ impl Stages<'_> {
         options: &CompareOptions<'_>,
         found: &mut Findings,
     ) -> Option<Vec<Surveyed>> {
-        let known = found.failures.len();
-        let surveyed = self.survey(pairing, found);
-        if let Some((_, error)) =
-            found.failures[known..].iter().find(|(_, error)| error.is_timeout()).cloned()
-        {
-            fail_unmeasured(pairing, &error, options, found);
-            return None;
+        let Some(tier) = options.first_tier() else { return Some(Vec::new()) };
+        let is_timed =
+            || pairing.workloads().iter().any(|workload| pairing.workload_cpu(workload, options).is_some());
+        let surveyed =
+            if tier == Tier::Paired && !is_timed() { Ok(Vec::new()) } else { self.surveys.of(pairing) };
+        let surveyed = match surveyed {
+            Ok(surveyed) => surveyed,
+            Err(error) => {
+                found.add_failure(tier, &pairing.row(PATHS_NAME), &error, options.policy);
+                for benchmark in
+                    pairing.benchmarks.iter().filter(|one| error.is_timeout() || one.workload().is_some())
+                {
+                    found.leave_to_other_tier(&pairing.row(benchmark.name()));
+                }
+                if error.is_timeout() {
+                    return None;
+                }
+                Vec::new()
+            }
+        };
+        for one in &surveyed {
+            report_lack_of_costs(tier, pairing, one, options, found);
         }
         if options.judges(Tier::Exact) {
             counts::judge(pairing, &surveyed, options, found);
@@ -130,45 +159,9 @@ impl Stages<'_> {
         Some(surveyed)
     }
 
-    /// Runs the workloads once on both sides, and records those that can't run.
-    fn survey(&self, pairing: &Pairing, found: &mut Findings) -> Vec<Surveyed> {
-        let options = self.options;
-        let is_timed =
-            || pairing.workloads().iter().any(|workload| pairing.workload_cpu(workload, options).is_some());
-        let tier = match options.first_tier() {
-            Some(Tier::Paired) if !is_timed() => return Vec::new(),
-            Some(tier) => tier,
-            None => return Vec::new(),
-        };
-        match self.surveys.of(pairing) {
-            Ok(surveyed) => {
-                let lacking =
-                    surveyed.iter().filter(|one| one.outcomes[HEAD] == WorkloadOutcome::Unsupported);
-                found.unsupported.extend(lacking.map(|one| pairing.row(one.workload.name())));
-                for one in surveyed.iter().filter(|one| one.outcomes[HEAD] != WorkloadOutcome::Unsupported) {
-                    if let Some(refusal) = &one.refusal {
-                        found.add_failure(tier, &pairing.row(one.workload.name()), refusal, options.policy);
-                    }
-                }
-                return surveyed;
-            }
-            Err(error) if error.is_unsupported() => {
-                found.lacks_workloads = true;
-                found.add_failure(tier, &pairing.row(PATHS_NAME), &error, options.policy);
-            }
-            // The other tiers report a workload that fails.
-            Err(_) if options.only == Some(Tier::Instructions) => found.instructions.notes.push(format!(
-                "{}: its workloads are not counted, because one of the programs can't run them",
-                pairing.name
-            )),
-            Err(error) => found.add_failure(tier, &pairing.row(PATHS_NAME), &error, options.policy),
-        }
-        Vec::new()
-    }
-
     fn tell_largest_loss<'f>(&self, counts: impl Iterator<Item = &'f Finding>) {
         let losses = counts.filter(|finding| is_against_change(finding));
-        let largest = losses.max_by(|a, b| size_of_change(a).total_cmp(&size_of_change(b)));
+        let largest = losses.max_by(|a, b| a.size().total_cmp(&b.size()));
         largest.iter().for_each(|finding| (self.observer.confirmed)(Tier::Exact, finding));
     }
 }
@@ -185,45 +178,76 @@ fn soften_trades(findings: &mut [Finding], variants: &[(&Pairing, Vec<Surveyed>)
 }
 
 fn warn_unless_doubled(finding: &mut Finding) {
-    let is_moderate = worsening_of(finding).is_some_and(|worsening| worsening < 1.0);
-    if finding.verdict == FindingVerdict::Regressed && finding.effect == VerdictEffect::Block && is_moderate {
+    let is_moderate = finding.worsening().is_some_and(|worsening| worsening < 1.0);
+    if finding.is_blocking_loss() && is_moderate {
         finding.effect = VerdictEffect::Warn;
     }
 }
 
 fn is_against_change(finding: &Finding) -> bool {
-    !finding.is_known
-        && matches!(
-            finding.verdict,
-            FindingVerdict::Regressed | FindingVerdict::Missing | FindingVerdict::Unsafe
-        )
+    finding.excuse.is_none() && Objection::of_finding(finding).is_some_and(Objection::is_against_change)
 }
 
-/// Gives the error of a survey to the benchmarks that are no workloads.
-fn fail_unmeasured(
+/// Ends the checks of a workload that a side has not completed. `tier` reports why, unless the counts do.
+fn report_lack_of_costs(
+    tier: Tier,
     pairing: &Pairing,
-    error: &ComparisonError,
+    one: &Surveyed,
     options: &CompareOptions<'_>,
     found: &mut Findings,
 ) {
-    for benchmark in pairing.benchmarks.iter().filter(|one| one.workload().is_none()) {
-        let tier = if matches!(benchmark, Benchmark::Timed { .. }) { Tier::Paired } else { Tier::Exact };
-        if options.judges(tier) {
-            found.add_failure(tier, &pairing.row(benchmark.name()), error, options.policy);
+    if one.costs().is_some() {
+        return;
+    }
+    let row = pairing.row(one.workload.name());
+    let is_counted = options.judges(Tier::Exact)
+        || options.earlier.iter().any(|one| one.tier == Tier::Exact && one.judged > 0);
+    let is_known =
+        options.tolerates_known && one.outcomes.iter().all(|side| matches!(side, WorkloadOutcome::Unsafe(_)));
+    if one.outcomes[HEAD] == WorkloadOutcome::Unsupported {
+        found.unsupported.push(row.clone());
+    } else if let Some(refusal) = &one.refusal {
+        found.add_failure(tier, &row, refusal, options.policy);
+    } else if !(is_counted && matches!(one.workload, Workload::Path(_))) {
+        match (one.failure().filter(|_| !is_known), &one.outcomes[BASE]) {
+            (Some(failure), _) => found.add_failure(tier, &row, &failure, options.policy),
+            (None, WorkloadOutcome::Failed(reason) | WorkloadOutcome::Unsafe(reason)) => {
+                found.add(
+                    tier,
+                    &row,
+                    Fact::Omitted(Omission::OldBase),
+                    &format!("it fails in the base: {reason}"),
+                    options.policy,
+                );
+            }
+            (None, _) => found.add(
+                tier,
+                &row,
+                Fact::Omitted(Omission::New),
+                "only the head can run it",
+                options.policy,
+            ),
         }
     }
+    found.leave_to_other_tier(&row);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdict::Change;
 
     #[test]
     fn under_another_setting_a_failure_or_a_doubled_cost_still_blocks() {
         let effect = |verdict, head| {
-            let blocking = Finding::about("catch_up/a/batch_commands=8", VerdictEffect::Block);
-            let better = consensus_bench_data::results::Better::Lower;
-            let mut finding = Finding { verdict, better, base: Some(100.0), head, ..blocking };
+            let change = Change {
+                verdict,
+                base: Some(100.0),
+                head,
+                ..Change::of(consensus_bench_data::metric::TOTAL_MESSAGES)
+            };
+            let mut finding =
+                Finding::new("catch_up/a/batch_commands=8", Fact::Change(change), VerdictEffect::Block);
             warn_unless_doubled(&mut finding);
             finding.effect
         };

@@ -2,20 +2,20 @@
 
 use crate::counts::CountRule;
 use crate::request::ChildRequest;
-use crate::shift::Judgement;
+use crate::sides::SideFailure;
 use crate::sides::{BASE, ComparisonError, HEAD, SideSetup};
 use crate::timings::workloads::Surveyed;
 use crate::timings::{BlockQuantity, PairedComparison, PairedResult};
 use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, Key};
 use consensus_bench_data::results::Better;
-use consensus_bench_process::child::{ChildError, QUICK, ask};
-use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
+use consensus_bench_process::child::{QUICK, ask};
+use consensus_bench_run::workloads::Workload;
 
 use crate::benchmark::blocks::TimedScenario;
-use crate::benchmark::{Benchmark, WITH_LOG};
-use crate::findings::{Findings, row_finding};
+use crate::benchmark::{Benchmark, COMMIT, WITH_LOG, split_row};
+use crate::findings::Findings;
 use crate::pairing::{CompareOptions, Host, Pairing};
-use crate::verdict::{Finding, FindingVerdict, Tier, VerdictEffect};
+use crate::verdict::{Change, Fact, Finding, FindingVerdict, Omission, Tier, VerdictEffect};
 
 /// The sequential flushes, which stand for the time that a cluster would wait for a real disk.
 const FLUSHES: BlockQuantity = BlockQuantity { metric: FLUSHES_IN_SEQUENCE, unit: "1", ..BlockQuantity::CPU };
@@ -39,10 +39,10 @@ impl Pairing {
             let all =
                 TimedScenario { scenario, stored: stored.as_deref(), is_gossip: self.is_gossip, is_library }
                     .blocks();
-            let refusal = all.as_ref().err().map(|reason| {
-                row_finding(Tier::Paired, &row, FindingVerdict::Inconclusive, reason, options.policy)
-            });
-            found.timings.findings.extend(refusal);
+            if let Err(reason) = all {
+                found.add(Tier::Paired, &row, Fact::Omitted(Omission::Unsupported), reason, options.policy);
+            }
+            let before = timings.len();
             for blocks in all.unwrap_or_default() {
                 let judged =
                     blocks.quantities.iter().filter_map(|(one, metric)| ruled(&row, *one, metric, options));
@@ -56,43 +56,37 @@ impl Pairing {
                     base,
                     head,
                 };
-                timings.push(Timing { spec, blanks });
+                if !spec.quantities.is_empty() {
+                    timings.push(Timing { spec, blanks });
+                }
+            }
+            if timings.len() == before {
+                found.excuse(Tier::Paired, &row, Omission::TurnedOff);
             }
         }
-        timings.retain(|timing| !timing.blanks.is_empty());
         timings
     }
 
-    /// Returns the timing of a workload, or adds the reason why it has none.
+    /// Returns the timing of a workload that both sides have completed, or excuses its check.
     pub(crate) fn timing_of(
         &self,
         surveyed: &Surveyed,
+        has_same_instructions: bool,
         options: &CompareOptions<'_>,
         found: &mut Findings,
     ) -> Option<Timing> {
         let row = self.row(surveyed.workload.name());
-        let (cpu, blank) = self.workload_cpu(&surveyed.workload, options)?;
-        let is_reported = surveyed.costs().is_none()
-            && options.judges(Tier::Exact)
-            && matches!(surveyed.workload, Workload::Path(_));
-        if is_reported {
+        let (cpu, blank) =
+            self.workload_cpu(&surveyed.workload, options).filter(|_| surveyed.costs().is_some())?;
+        let Some(spec) = surveyed.comparison(self.sides.each_ref(), cpu, has_same_instructions) else {
+            found
+                .timings
+                .notes
+                .extend(surveyed.reason_not_timed().map(|reason| format!("{row} is not timed: {reason}")));
+            found.excuse(Tier::Paired, &row, Omission::Unsupported);
             return None;
-        }
-        if options.tolerates_known
-            && surveyed.outcomes.iter().all(|side| matches!(side, WorkloadOutcome::Unsafe(_)))
-        {
-            found.timings.notes.push(format!("{row} is not timed: it violates a guarantee on both sides"));
-            return None;
-        }
-        if let Some(failure) = surveyed.failure() {
-            found.add_failure(Tier::Paired, &row, &failure, options.policy);
-        }
-        found
-            .timings
-            .notes
-            .extend(surveyed.reason_not_timed().map(|reason| format!("{row} is not timed: {reason}")));
-        let spec = PairedComparison { name: row, ..surveyed.comparison(self.sides.each_ref(), cpu)? };
-        Some(Timing { spec, blanks: vec![blank] })
+        };
+        Some(Timing { spec: PairedComparison { name: row, ..spec }, blanks: vec![blank] })
     }
 
     /// Returns the rules for a workload's CPU time, or `None` if it is not judged. That of a replica program would be
@@ -107,42 +101,37 @@ impl Pairing {
             .filter(|_| self.host == Host::Library)
     }
 
-    /// Returns the finding on the sequential flushes of `with_log`, or `None` if a side has no count. A side that refuses
-    /// the request is recorded in `found`.
-    pub(crate) fn judge_flushes(
-        &self,
-        options: &CompareOptions<'_>,
-        found: &mut Findings,
-    ) -> Option<Finding> {
-        self.benchmarks.iter().find(|one| one.name() == WITH_LOG)?;
+    /// Adds the finding on the sequential flushes of `with_log`, unless a side has no count of them.
+    pub(crate) fn judge_flushes(&self, options: &CompareOptions<'_>, found: &mut Findings) {
         let row = self.row(WITH_LOG);
-        let (_, blank) = ruled(&row, FLUSHES, FLUSHES.metric.name(), options)?;
-        let mut count = |side: usize| {
-            let SideSetup { program, protocol, settings } = self.sides[side].clone();
-            match ask::<Option<f64>>(
-                &program,
-                &ChildRequest::Flushes { protocol, settings: Some(settings) },
-                QUICK,
-            ) {
-                Err(error @ ChildError::NotUnderstood { .. }) => {
-                    found.add_failure(
-                        Tier::Paired,
-                        &row,
-                        &ComparisonError::between(self.sides.each_ref(), side, error),
-                        options.policy,
-                    );
-                    None
-                }
-                // The timing of the row reports a cluster that fails.
-                answer => answer.ok()?,
-            }
+        let is_listed = self.benchmarks.iter().any(|one| one.name() == WITH_LOG);
+        let Some((quantity, mut finding)) =
+            ruled(&row, FLUSHES, FLUSHES.metric.name(), options).filter(|_| is_listed)
+        else {
+            return;
         };
-        let base = count(BASE)?;
-        let head = count(HEAD)?;
-        let rule = CountRule { better: Better::Lower, tolerance: blank.tolerance, slack: 0.0 };
-        let verdict =
-            if rule.matters(base, head) { rule.direction(base, head) } else { FindingVerdict::Passed };
-        Some(Finding { verdict, base: Some(base), head: Some(head), ..blank })
+        let count = |side: usize| {
+            let SideSetup { program, protocol, settings } = self.sides[side].clone();
+            ask::<Option<f64>>(&program, &ChildRequest::Flushes { protocol, settings: Some(settings) }, QUICK)
+                .map_err(|error| ComparisonError::between(self.sides.each_ref(), side, error))
+        };
+        match count(BASE).and_then(|base| Ok(base.zip(count(HEAD)?))) {
+            Ok(Some((base, head))) => {
+                let rule = CountRule { better: Better::Lower, tolerance: quantity.tolerance, slack: 0.0 };
+                let verdict = if rule.matters(base, head) {
+                    rule.direction(base, head)
+                } else {
+                    FindingVerdict::Passed
+                };
+                finding
+                    .change_mut()
+                    .into_iter()
+                    .for_each(|change| *change = change.clone().judged(verdict, [base, head]));
+                found.timings.findings.push(finding);
+            }
+            Ok(None) => {}
+            Err(error) => found.add_failure(Tier::Paired, &row, &error, options.policy),
+        }
     }
 }
 
@@ -156,14 +145,14 @@ fn ruled(
     let ruling = options.policy.timing_ruling(row, &quantity, metric);
     let tolerance =
         options.overrides.tolerance.map_or(ruling.tolerance, |given| given.max(quantity.tolerance));
-    let blank = Finding {
-        metric: Some(Key::parse(metric)),
+    let change = Change {
         unit: quantity.unit.into(),
         better: quantity.better,
         tolerance,
         owner: ruling.owner,
-        ..Finding::about(row, ruling.effect)
+        ..Change::of(&Key::parse(metric))
     };
+    let blank = Finding::new(row, Fact::Change(change), ruling.effect);
     (ruling.effect != VerdictEffect::Ignore).then_some((BlockQuantity { tolerance, ..quantity }, blank))
 }
 
@@ -177,37 +166,49 @@ impl Timing {
         found: &mut Findings,
     ) {
         let row = &self.spec.name;
-        for (quantity, blank) in applied.iter().zip(&self.blanks) {
-            let (base, head) = result.medians.get(quantity.metric).copied().unzip();
-            let finding = |judged: &Judgement| Finding {
-                verdict: judged.verdict,
-                base,
-                head,
-                shift: Some(judged.shift),
-                tolerance: quantity.tolerance,
-                ..blank.clone()
-            };
-            match result.metrics.get(quantity.metric) {
-                Some(judged) => found.timings.findings.push(finding(judged)),
-                None if result.failure.is_some() => {}
-                None if result.was_busy && quantity.needs_quiet => {
-                    found.busy.push(Finding { verdict: FindingVerdict::Inconclusive, ..blank.clone() })
-                }
-                None => found.timings.notes.push(format!(
-                    "{} is not compared where a program does not report it",
-                    blank.metric_name()
-                )),
-            }
-            if quantity.tolerance > blank.tolerance {
+        for (quantity, mut finding) in applied.iter().zip(self.blanks.clone()) {
+            let Some(change) = finding.change_mut() else { continue };
+            if quantity.tolerance > change.tolerance {
                 let percent = 100.0 * quantity.tolerance;
                 found.timings.notes.push(format!(
                     "servers have a tolerance of at least {percent} %, whatever the policy says"
                 ));
             }
+            match result.metrics.get(quantity.metric) {
+                Some(judged) => {
+                    (change.base, change.head) = result.medians.get(quantity.metric).copied().unzip();
+                    change.verdict = judged.verdict;
+                    change.shift = Some(judged.shift);
+                    change.tolerance = quantity.tolerance;
+                    found.timings.findings.push(finding);
+                }
+                None if result.failure.is_some() => {}
+                None if result.was_busy && quantity.needs_quiet => {
+                    change.verdict = FindingVerdict::Inconclusive;
+                    found.busy.push(finding);
+                }
+                None => found
+                    .timings
+                    .notes
+                    .push(format!("{} is not compared where a program does not report it", change.metric)),
+            }
         }
         match &result.failure {
             Some(stalls @ ComparisonError::Stalls) => {
-                found.timings.notes.push(format!("{row} is not timed: {stalls}"))
+                found.timings.notes.push(format!("{row} is not timed: {stalls}"));
+                found.excuse(Tier::Paired, row, Omission::Unsupported);
+            }
+            // Every release times `commit`, so a base that refuses it is no program of a suite.
+            Some(refusal @ ComparisonError::Base(SideFailure::Unsupported, _))
+                if split_row(row).0 == COMMIT =>
+            {
+                found.add(
+                    Tier::Paired,
+                    row,
+                    Fact::Omitted(Omission::UnusableBase),
+                    &refusal.to_string(),
+                    options.policy,
+                );
             }
             Some(failure) => found.add_failure(Tier::Paired, row, failure, options.policy),
             None => {}

@@ -3,6 +3,7 @@
 
 use crate::counts::side::SURVEY_TIMEOUT;
 use crate::request::{ChildRequest, WorkloadsRequest};
+use crate::sides::ComparisonError;
 use crate::sides::{BASE, HEAD, on_all_cores};
 use crate::timings::workloads::Surveyed;
 use consensus_bench_process::child::ask;
@@ -28,6 +29,8 @@ pub(crate) struct Variants {
     pub(crate) pairings: Vec<Pairing>,
     /// A note on each setting that can't be compared.
     pub(crate) notes: Vec<String>,
+    /// The settings under which the base's program has ended, although the head's has not.
+    pub(crate) failures: Vec<(Pairing, ComparisonError)>,
 }
 
 /// Returns the value with which a tunable is tried, if there is one.
@@ -66,11 +69,20 @@ impl Variants {
         let tried = on_all_cores(2 * all.len(), |index, _| {
             let side = &all[index / 2].1.sides[index % 2];
             let request = ChildRequest::Workloads(Box::new(WorkloadsRequest::new(side, &workloads)));
-            ask(&side.program, &request, SURVEY_TIMEOUT)
-                .unwrap_or_else(|error| vec![WorkloadOutcome::Failed(error.reason()); workloads.len()])
+            let answer = ask::<Vec<WorkloadOutcome>>(&side.program, &request, SURVEY_TIMEOUT);
+            answer.map_err(|error| ComparisonError::of_side(index % 2, error))
         });
         let mut variants = Variants::default();
-        for ((setting, varied), outcomes) in all.into_iter().zip(tried.chunks(2)) {
+        for ((setting, varied), answers) in all.into_iter().zip(tried.chunks(2)) {
+            if let [Err(error), Ok(_)] = answers
+                && !error.is_unsupported()
+            {
+                variants.failures.push((varied, error.clone()));
+                continue;
+            }
+            let failed =
+                |error: ComparisonError| vec![WorkloadOutcome::Failed(error.to_string()); workloads.len()];
+            let outcomes = [BASE, HEAD].map(|side| answers[side].clone().unwrap_or_else(failed));
             let (chosen, why_not) = choose(&usual, [&outcomes[BASE], &outcomes[HEAD]]);
             variants
                 .notes

@@ -10,7 +10,7 @@ use consensus_bench_data::metric::Key;
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_stats::median;
 
-use super::plan::{SIDES, SamplingPlan};
+use super::plan::{BRIEF_PAIRS, SIDES, SamplingPlan, Start};
 use super::quantity::BlockQuantity;
 use super::row_block::Readings;
 use super::verdicts::{BenchmarkPairs, has_low_run_delay, judge_all};
@@ -37,6 +37,7 @@ pub type RoundReadings = Vec<Readings>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MeasuredRounds {
     quantities: Vec<BlockQuantity>,
+    is_brief: bool,
     screened: Vec<RoundReadings>,
     /// The fresh rounds, or `None` unless the comparison is a suspect.
     confirmed: Option<Vec<RoundReadings>>,
@@ -123,9 +124,10 @@ impl MeasuredRounds {
         MeasuredRounds { quantities, ..MeasuredRounds::default() }
     }
 
-    /// Creates the rounds of a comparison that is a suspect already.
-    pub(crate) fn of_suspect(quantities: Vec<BlockQuantity>) -> MeasuredRounds {
-        MeasuredRounds { confirmed: Some(Vec::new()), ..MeasuredRounds::new(quantities) }
+    /// Creates the rounds of a comparison that begins in this way.
+    pub(crate) fn starting(start: Start, quantities: Vec<BlockQuantity>) -> MeasuredRounds {
+        let confirmed = (start == Start::Suspect).then(Vec::new);
+        MeasuredRounds { is_brief: start == Start::Brief, confirmed, ..MeasuredRounds::new(quantities) }
     }
 
     /// Adds a complete round to the current stage.
@@ -157,6 +159,12 @@ impl MeasuredRounds {
             };
             let goes_on = count < MIN_PAIRS_TO_CLEAR || self.shifts(plan).into_iter().any(is_open);
             return goes_on.then_some(DecidingStage::Confirmed);
+        }
+        if self.is_brief
+            && count == BRIEF_PAIRS
+            && self.quantities.iter().all(|one| is_within_tolerance(&self.screened, one))
+        {
+            return None;
         }
         let ends_series = count > 0 && count.is_multiple_of(plan.policy.screen_pairs);
         if count < MIN_PAIRS && !ends_series {
@@ -266,6 +274,11 @@ fn is_unsure(shift: &Shift, rules: &Rules, early_stop_factor: f64) -> bool {
 fn pairs(rounds: &[RoundReadings], quantity: &BlockQuantity) -> Vec<(f64, f64)> {
     let value = |round: &RoundReadings, side: usize| round.get(side)?.metric(quantity.metric);
     rounds.iter().filter_map(|round| value(round, BASE).zip(value(round, HEAD))).collect()
+}
+
+/// Returns whether no pair differs by more than the tolerance.
+fn is_within_tolerance(rounds: &[RoundReadings], quantity: &BlockQuantity) -> bool {
+    pairs(rounds, quantity).into_iter().all(|(base, head)| (head / base - 1.0).abs() <= quantity.tolerance)
 }
 
 fn is_cpu(quantity: &BlockQuantity) -> bool {

@@ -14,6 +14,7 @@ use super::decision::{MeasuredRounds, PairedResult, decide};
 use super::fresh_files::FreshFiles;
 use super::fresh_life::request_life;
 use super::pauses::{MIN_GROWTH_NS, Pauses};
+use super::plan::Start;
 use super::plan::{PairedComparison, SamplingPlan};
 use super::quantity::BlockQuantity;
 use super::row_block::Readings;
@@ -216,7 +217,7 @@ fn confirm(
     let last_place = places.iter().map(|pause| pause.after_commands).max().filter(|_| suspects.len() == 1);
     let enough = last_place.map_or(u64::MAX, |last| last + SLICES_AFTER_PAUSE * screened.slice_commands);
     let slices: Vec<_> = places.iter().map(|pause| pause.slice).collect();
-    let mut rounds = MeasuredRounds::of_suspect(suspects.into());
+    let mut rounds = MeasuredRounds::starting(Start::Suspect, suspects.into());
     while !suspects.is_empty() && rounds.next_stage(plan, true).is_some() {
         if plan.is_over() {
             rounds.run_out_of_time(plan);

@@ -25,6 +25,8 @@ const SERVER_CONFIRM_PAIRS: usize = 12;
 const SERVER_TOLERANCE: f64 = 0.1;
 /// A suspect whose estimate exceeds its tolerance gets up to this multiple of the usual fresh pairs.
 const MORE_PAIRS_FACTOR: usize = 3;
+/// The pairs that can end a [brief](Start::Brief) screening.
+pub(super) const BRIEF_PAIRS: usize = 2;
 /// The most screenings of a comparison that is neither clear nor a suspect.
 const SCREENINGS: usize = 2;
 /// The share of a block's length that is enough for the median of a single client.
@@ -73,13 +75,26 @@ pub enum ComparisonLoad {
         path: Option<&'static str>,
         /// The number of timed runs in a block, which follow one that warms up.
         runs: u64,
-        /// Whether an earlier run has made the change a suspect, so that all rounds are fresh.
-        is_suspect: bool,
+        /// The way in which its rounds begin.
+        start: Start,
         /// Whether each round has a seed of its own, because the sides behave differently.
         is_reseeded: bool,
         /// The approximate duration of a block.
         seconds: f64,
     },
+}
+
+/// The first rounds of a comparison, which depend on what is known of it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Start {
+    /// The usual screening.
+    #[default]
+    Screening,
+    /// Both sides execute the same instructions, so a few pairs within the tolerance end the screening. Only the caches and the
+    /// kernel can still tell them apart.
+    Brief,
+    /// An earlier run has made the change a suspect, so all rounds are fresh.
+    Suspect,
 }
 
 impl PairedComparison {
@@ -231,7 +246,11 @@ impl SamplingPlan {
             let waiting_s = DELAYS_PER_BLOCK * one.cluster.network.delay_ms / 1e3;
             start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION) + waiting_s)
         };
-        comparisons.iter().map(block).sum::<Duration>() * (SIDES * self.policy.screen_pairs) as u32
+        let pairs = |one: &PairedComparison| match one.load {
+            ComparisonLoad::Workload { start: Start::Brief, .. } => BRIEF_PAIRS,
+            _ => self.policy.screen_pairs,
+        };
+        comparisons.iter().map(|one| block(one) * (SIDES * pairs(one)) as u32).sum()
     }
 
     /// Returns the measured duration of a comparison's block, in seconds.

@@ -17,7 +17,7 @@ use protocol_core::locked;
 use super::block::{Block, TIMEOUT_MS};
 use super::decision::{MeasuredRounds, PairedResult, RoundReadings, decide};
 use super::fresh_files::FreshFiles;
-use super::plan::{ComparisonLoad, PairedComparison, SIDES, SamplingPlan};
+use super::plan::{ComparisonLoad, PairedComparison, SIDES, SamplingPlan, Start};
 use super::row_block::Readings;
 use super::{lives, workloads};
 use crate::request::{BlockLoad, ChildRequest, RowBlock};
@@ -34,6 +34,8 @@ const PILOT_COMMITS: [u64; 3] = [20, 400, 4_000];
 const PILOT_BLOCKS: usize = 9;
 const MIN_PILOT_TIME: Duration = Duration::from_millis(20);
 const MIN_COMMITS: u64 = 20;
+/// The most seeds in a row under which the base of a workload may fail.
+const MAX_SKIPPED_SEEDS: usize = 12;
 /// The timeout of a block, which normally takes a fraction of a second.
 pub const ROW_BLOCK_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -125,7 +127,17 @@ fn run_until_decided<'a>(
             blocks.require_answers(&round[BASE].block, plan).map(|()| round)
         };
         match blocks.and_then(measure) {
-            Ok(round) => rounds.record(round),
+            Ok(round) => {
+                one.skipped_seeds = 0;
+                rounds.record(round);
+            }
+            // An old bug of the base says nothing about the change, so the next seed takes the place of this one.
+            Err(ComparisonError::Base(SideFailure::Failed | SideFailure::Unsafe, _))
+                if matches!(spec.load, ComparisonLoad::Workload { is_reseeded: true, .. })
+                    && one.skipped_seeds < MAX_SKIPPED_SEEDS =>
+            {
+                one.skipped_seeds += 1;
+            }
             Err(error) => rounds.failed = Some(error),
         }
         Some(())
@@ -161,15 +173,20 @@ struct Running<'a> {
     rounds: MeasuredRounds,
     /// The blocks, which are calibrated before the first round.
     blocks: Option<Result<CalibratedBlocks<'a>, ComparisonError>>,
+    /// The seeds since the last round under which the base has failed.
+    skipped_seeds: usize,
 }
 
 impl<'a> Running<'a> {
     fn new(spec: &'a PairedComparison) -> Self {
-        let rounds = match spec.load {
-            ComparisonLoad::Workload { is_suspect: true, .. } => MeasuredRounds::of_suspect,
-            _ => MeasuredRounds::new,
-        };
-        Running { spec, rounds: rounds(spec.quantities.clone()), blocks: None }
+        let start =
+            if let ComparisonLoad::Workload { start, .. } = spec.load { start } else { Start::Screening };
+        Running {
+            spec,
+            rounds: MeasuredRounds::starting(start, spec.quantities.clone()),
+            blocks: None,
+            skipped_seeds: 0,
+        }
     }
 
     fn is_duet(&self) -> bool {
@@ -325,7 +342,6 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use consensus_bench_data::scenario::Scenario;
-    use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL};
 
     use super::*;
     use crate::shift::FindingVerdict;
@@ -374,14 +390,14 @@ mod tests {
     fn a_refusal_of_the_base_leaves_no_verdict_and_one_of_the_head_is_a_failure() {
         const REFUSES: &str = "echo 'unknown load' >&2; exit 2";
         let reason = || "its program can't measure this: unknown load".to_string();
-        let of_base = (ComparisonError::Base(SideFailure::Unsupported, reason()), EXIT_OK);
-        let of_head = (ComparisonError::Head(SideFailure::Failed, reason()), EXIT_TOOL);
+        let of_base = ComparisonError::Base(SideFailure::Unsupported, reason());
+        let of_head = ComparisonError::Head(SideFailure::Failed, reason());
         let loads = [
             ComparisonLoad::Saturated(1),
             ComparisonLoad::Timed(LoadKind::Closed { clients: 1 }),
             ComparisonLoad::Timed(LoadKind::Open { rate_per_s: 1.0 }),
         ];
-        for (scripts, (error, code)) in [
+        for (scripts, error) in [
             ([REFUSES, "ANSWER 1000"], &of_base),
             ([REFUSES; 2], &of_base),
             (["ANSWER 1000", REFUSES], &of_head),
@@ -400,7 +416,7 @@ mod tests {
                 let result =
                     run_comparisons(&[comparison], &SamplingPlan { seed, ..plan() }, |_| ()).remove(0);
                 assert_eq!(result.failure.as_ref(), Some(error), "{scripts:?} {load:?}");
-                assert!(result.metrics.is_empty() && error.exit_code() == *code);
+                assert!(result.metrics.is_empty());
                 let asked = std::fs::read_to_string(asked).unwrap();
                 let programs: std::collections::BTreeSet<_> = asked.lines().collect();
                 assert_eq!(programs.len(), asked.lines().count(), "a program was asked again: {asked}");

@@ -8,7 +8,7 @@ use consensus_bench_data::scenario::Scenario;
 use consensus_bench_process::child::{ChildError, ask};
 use consensus_bench_run::workloads::{CodePath, Costs, PLAIN_SEED, Workload, WorkloadOutcome};
 
-use super::plan::{ComparisonLoad, PairedComparison};
+use super::plan::{ComparisonLoad, PairedComparison, Start};
 use super::quantity::BlockQuantity;
 use super::row_block::Readings;
 pub use crate::counts::side::SURVEY_TIMEOUT;
@@ -110,44 +110,46 @@ impl Surveyed {
         Some([self.outcomes[BASE].costs()?, self.outcomes[HEAD].costs()?])
     }
 
-    /// Returns what the change has broken: a violation of the head, or a workload that only the base completes.
+    /// Returns what the change has broken: a violation of the head, or a failure that the base has not shown.
     pub fn failure(&self) -> Option<ComparisonError> {
         let (how, reason) = match &self.outcomes {
             [_, WorkloadOutcome::Unsafe(violation)] => {
                 (SideFailure::Unsafe, format!("SAFETY VIOLATION: {violation}"))
             }
-            [WorkloadOutcome::Measured(_), WorkloadOutcome::Failed(reason)] => {
-                (SideFailure::Failed, reason.clone())
-            }
+            [
+                WorkloadOutcome::Measured(_) | WorkloadOutcome::Unsupported,
+                WorkloadOutcome::Failed(reason),
+            ] => (SideFailure::Failed, reason.clone()),
             _ => return None,
         };
         Some(ComparisonError::Head(how, reason))
     }
 
-    /// Returns why the workload is not timed although the head supports it and has broken nothing.
+    /// Returns why a workload that both sides have completed is only counted.
     pub fn reason_not_timed(&self) -> Option<String> {
-        match &self.outcomes {
-            [WorkloadOutcome::Unsupported, WorkloadOutcome::Unsupported] => None,
-            _ if self.failure().is_some() => None,
-            [WorkloadOutcome::Measured(base), WorkloadOutcome::Measured(_)] => (u128::from(base.whole_ns)
-                > LONGEST_TIMED.as_nanos())
-            .then(|| format!("one run takes more than {LONGEST_TIMED:?}")),
-            [WorkloadOutcome::Failed(reason) | WorkloadOutcome::Unsafe(reason), _] => {
-                Some(format!("it fails in the base: {reason}"))
-            }
-            _ => Some("only one side can run it".into()),
-        }
+        let [base, _] = self.costs()?;
+        (u128::from(base.whole_ns) > LONGEST_TIMED.as_nanos())
+            .then(|| format!("one run takes more than {LONGEST_TIMED:?}"))
     }
 
-    /// Returns the comparison of the workload's CPU time, or `None` if it is not timed.
-    pub fn comparison(&self, sides: [&SideSetup; 2], quantity: BlockQuantity) -> Option<PairedComparison> {
+    /// Returns the comparison of the workload's CPU time, or `None` if it is too long or too short for one.
+    pub fn comparison(
+        &self,
+        sides: [&SideSetup; 2],
+        quantity: BlockQuantity,
+        has_same_instructions: bool,
+    ) -> Option<PairedComparison> {
         let [base, head] = self.costs().filter(|_| self.reason_not_timed().is_none())?;
         if Duration::from_nanos(base.cpu_ns.max(head.cpu_ns)) < SHORTEST_TIMED {
             return None;
         }
         let whole_ns = base.whole_ns.midpoint(head.whole_ns).max(1);
         // So large a change needs no screening.
-        let is_suspect = head.cpu_ns > SUSPECT_FACTOR * base.cpu_ns;
+        let start = match has_same_instructions && self.behaves_alike() {
+            _ if head.cpu_ns > SUSPECT_FACTOR * base.cpu_ns => Start::Suspect,
+            true => Start::Brief,
+            false => Start::Screening,
+        };
         let runs = (BLOCK_TIME.as_nanos() as u64).div_ceil(whole_ns).min(MAX_RUNS);
         let (path, cluster) = match &self.workload {
             Workload::Path(path) => (Some(path.name), Scenario::named(path.name)),
@@ -159,7 +161,7 @@ impl Surveyed {
             load: ComparisonLoad::Workload {
                 path,
                 runs,
-                is_suspect,
+                start,
                 is_reseeded: !self.behaves_alike(),
                 seconds: ((1 + runs) * whole_ns) as f64 / 1e9,
             },
@@ -225,15 +227,14 @@ mod tests {
             let outcomes = [1.0, 2.0].map(|value| {
                 let counts = [(metric.to_string(), value)].into();
                 WorkloadOutcome::Measured(Costs {
-                    lacks_allocator: false,
                     cpu_ns: 5_000_000,
                     whole_ns: 5_000_000,
-                    commits: 0,
                     counts,
+                    ..Costs::default()
                 })
             });
             let one = surveyed(outcomes);
-            let load = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU)?.load;
+            let load = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU, true)?.load;
             Some(matches!(load, ComparisonLoad::Workload { is_reseeded: true, .. }))
         };
         assert_eq!(["total_messages", "total_allocations"].map(is_reseeded), [Some(true), Some(false)]);
@@ -246,8 +247,8 @@ mod tests {
             WorkloadOutcome::Measured(Costs { cpu_ns, whole_ns: 10_000_000, ..Costs::default() })
         });
         let one = surveyed(outcomes);
-        let load = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU).unwrap().load;
-        assert!(matches!(load, ComparisonLoad::Workload { is_suspect: true, runs: 5, .. }), "{load:?}");
+        let load = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU, true).unwrap().load;
+        assert!(matches!(load, ComparisonLoad::Workload { start: Start::Suspect, runs: 5, .. }), "{load:?}");
     }
 
     #[test]
@@ -263,16 +264,21 @@ mod tests {
         let side = SideSetup { program: "p".into(), protocol: "a".into(), settings: [].into() };
         let judged = |outcomes| {
             let one = surveyed(outcomes);
-            let is_timed = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU).is_some();
-            (one.failure().map(|failure| failure.exit_code()), one.reason_not_timed().is_some(), is_timed)
+            let is_timed = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU, true).is_some();
+            (
+                one.failure().map(|failure| matches!(failure, ComparisonError::Head(SideFailure::Unsafe, _))),
+                one.reason_not_timed().is_some(),
+                is_timed,
+            )
         };
         assert_eq!(judged([taking(1), taking(60)]), (None, false, true));
         assert_eq!(judged([taking(0), taking(0)]), (None, false, false));
         assert_eq!(judged([taking(4), taking(4)]), (None, true, false));
-        assert_eq!(judged([taking(1), Failed("stalls".into())]), (Some(1), false, false));
-        assert_eq!(judged([Unsupported, Unsafe("lost".into())]), (Some(6), false, false));
-        assert_eq!(judged([Failed("stalls".into()), Failed("stalls".into())]), (None, true, false));
-        assert_eq!(judged([taking(1), Unsupported]), (None, true, false));
+        assert_eq!(judged([taking(1), Failed("stalls".into())]), (Some(false), false, false));
+        assert_eq!(judged([Unsupported, Unsafe("lost".into())]), (Some(true), false, false));
+        assert_eq!(judged([Failed("stalls".into()), Failed("stalls".into())]), (None, false, false));
+        assert_eq!(judged([Unsupported, Failed("stalls".into())]), (Some(false), false, false));
+        assert_eq!(judged([taking(1), Unsupported]), (None, false, false));
         assert_eq!(judged([Unsupported, Unsupported]), (None, false, false));
     }
 }

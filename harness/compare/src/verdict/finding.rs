@@ -1,98 +1,67 @@
-//! A finding: the verdict on one cost of a row, or on a whole row.
+//! A finding: what one check of a row has shown.
 
-use crate::shift::{FindingVerdict, Shift};
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::change::{Change, Explanation};
+use super::omission::Omission;
 use super::row_name::RowName;
+use crate::shift::{FindingVerdict, Shift};
 
-/// The row of the finding that says that no count could be compared with the base's.
-pub const UNJUDGED_ROW: &str = "base/counts";
-/// The row of the finding that says that changed sources gave the base's program.
-pub const SAME_PROGRAM_ROW: &str = "sources/head";
-
+/// The row of the findings on the sources or the builds of the sides.
+pub const SOURCES_ROW: &str = "sources";
 /// The reason of a finding on a protocol that only the base has.
 pub const PROTOCOL_IS_GONE: &str = "this protocol no longer exists";
 /// The reason of a finding on any other row that only the base has.
 pub(crate) const ROW_IS_GONE: &str = "this row no longer exists";
 
-/// The result for one metric of a row, or for a whole row.
+/// The result of a check.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Finding {
     /// The row.
     pub row: RowName,
-    /// The metric, or none if the finding is about the whole row.
-    pub metric: Option<Key>,
-    /// The kind of thing that is compared.
-    pub topic: Topic,
-    /// The unit, which may be empty.
-    pub unit: String,
-    /// The direction in which the metric is better.
-    pub better: Better,
-    /// The verdict.
-    pub verdict: FindingVerdict,
+    /// What the check has shown.
+    pub fact: Fact,
     /// Whether the finding may block the change.
     pub effect: VerdictEffect,
-    /// The base's value.
-    pub base: Option<f64>,
-    /// The head's value.
-    pub head: Option<f64>,
-    /// The change with its interval, where there is one.
-    pub shift: Option<Shift>,
-    /// The tolerated relative change.
-    pub tolerance: f64,
-    /// The person or team responsible for the metric.
-    pub owner: Option<String>,
     /// The reason for the verdict, in words.
     pub reason: Option<String>,
-    /// The result of profiling a loss.
-    pub explanation: Explanation,
-    /// The schedule of faults behind a violation.
-    pub schedule: Option<FailingSchedule>,
-    /// Whether the base has this violation too.
-    pub is_known: bool,
-    /// The reason for leaving the finding to the reviewer, although it would block.
+    /// The reason why the finding does not block, although its like would.
     pub excuse: Option<Excuse>,
 }
 
-/// The kind of thing that a finding compares.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Topic {
-    /// A benchmark, as it ran.
-    #[default]
-    Benchmark,
-    /// A benchmark or a protocol that only the base has.
+/// What a check has shown.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Fact {
+    /// A cost of both sides, or a value of the head against its threshold.
+    Change(Change),
+    /// Both sides are the same program, so that their counts are equal.
+    SameCounts,
+    /// A guarantee is violated, perhaps under a schedule of faults.
+    Violation(Option<FailingSchedule>),
+    /// The benchmark fails in the head.
+    Failure,
+    /// Only the base has the benchmark or the protocol.
     Removal,
-    /// The head and the committed counts.
-    Record,
-    /// The sources or the builds of the sides. The row names no benchmark.
-    Sources,
+    /// The head differs from the committed counts.
+    Outdated(Drift),
+    /// The change edits a file by which it is judged.
+    Edit,
+    /// Nothing, for this reason.
+    Omitted(Omission),
 }
 
-/// The result of profiling a loss.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Explanation {
-    /// The bare name of the function that is to blame, if one was found.
-    pub function: Option<String>,
-    /// The bare names of further functions that share the loss.
-    pub others: Vec<String>,
-    /// A line for each function that has grown, with that function first.
-    pub causes: Vec<String>,
-    /// The differential flame graph as SVG, if both sides have reported their stacks.
-    pub graph: Option<String>,
-    /// The change of the library's own part of the cost, if that is known.
-    pub library: Option<LibraryChange>,
-}
-
-/// The change of the library's own instructions. It never blocks, because a deployment pays the whole cost.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct LibraryChange {
-    /// The relative change.
-    pub relative: f64,
-    /// Whether a summary shows it although the whole cost is within its tolerance.
-    pub is_notable: bool,
+/// A difference from the committed counts.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Drift {
+    /// A count differs.
+    Count(Change),
+    /// Only one of the two has the row.
+    Row,
+    /// The row's scenario has changed.
+    Scenario,
 }
 
 /// A schedule of faults under which a protocol fails.
@@ -100,7 +69,9 @@ pub struct LibraryChange {
 pub struct FailingSchedule {
     /// The way in which the protocol fails.
     pub harm: Harm,
-    /// The sentence or the command that repeats the schedule.
+    /// The kinds of its failures, as an acceptance names them.
+    pub kinds: Vec<String>,
+    /// The command that repeats the schedule.
     pub repeat: Option<String>,
     /// A remark on the base under the same schedules.
     pub remark: Option<String>,
@@ -120,9 +91,11 @@ pub enum Harm {
     Stall,
 }
 
-/// The reason why a finding that would block is left to the reviewer.
+/// The reason why a finding does not block.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
+    /// The base has shown the same failure.
+    Known,
     /// An entry of a file accepts it.
     Accepted {
         /// The file.
@@ -132,8 +105,8 @@ pub enum Excuse {
         /// The entry's reason.
         reason: String,
     },
-    /// This edit of the policy lets it pass.
-    Policy(String),
+    /// The change declares it, in the way that these words describe.
+    Declared(String),
 }
 
 /// The effect of a finding on the overall verdict.
@@ -151,75 +124,163 @@ pub enum VerdictEffect {
 }
 
 impl Finding {
-    /// Creates a finding about a whole row, with the verdict `Passed`.
-    pub fn about(row: &str, effect: VerdictEffect) -> Finding {
-        Finding {
-            row: row.into(),
-            metric: None,
-            topic: Topic::Benchmark,
-            unit: String::new(),
-            better: Better::Neither,
-            verdict: FindingVerdict::Passed,
-            effect,
-            base: None,
-            head: None,
-            shift: None,
-            tolerance: 0.0,
-            owner: None,
-            reason: None,
-            explanation: Explanation::default(),
-            schedule: None,
-            is_known: false,
-            excuse: None,
+    /// Creates a finding without a reason.
+    pub fn new(row: impl Into<RowName>, fact: Fact, effect: VerdictEffect) -> Finding {
+        Finding { row: row.into(), fact, effect, reason: None, excuse: None }
+    }
+
+    /// Creates the finding of a check that has no verdict. It blocks unless the omission is excused.
+    pub fn omitted(row: impl Into<RowName>, omission: Omission, reason: impl Into<String>) -> Finding {
+        Finding::new(row, Fact::Omitted(omission), VerdictEffect::Block).because(reason)
+    }
+
+    /// Returns the finding with this reason.
+    pub fn because(self, reason: impl Into<String>) -> Finding {
+        Finding { reason: Some(reason.into()), ..self }
+    }
+
+    /// Returns the finding as one that does not block.
+    pub fn excused(self, excuse: Excuse) -> Finding {
+        Finding { effect: VerdictEffect::Warn, excuse: Some(excuse), ..self }
+    }
+
+    /// Returns the values, if the finding is on a metric.
+    pub fn change(&self) -> Option<&Change> {
+        match &self.fact {
+            Fact::Change(change) | Fact::Outdated(Drift::Count(change)) => Some(change),
+            _ => None,
         }
+    }
+
+    /// Returns the values for an update.
+    pub fn change_mut(&mut self) -> Option<&mut Change> {
+        match &mut self.fact {
+            Fact::Change(change) | Fact::Outdated(Drift::Count(change)) => Some(change),
+            _ => None,
+        }
+    }
+
+    /// Returns the metric, or `None` if the finding is about the whole row.
+    pub fn metric(&self) -> Option<&Key> {
+        Some(&self.change()?.metric)
     }
 
     /// Returns whether the finding is on this metric.
     pub fn is_on(&self, key: &Key) -> bool {
-        self.metric.as_ref() == Some(key)
+        self.metric() == Some(key)
     }
 
     /// Returns the name by which a rule matches the metric. It is empty for a whole row.
     pub fn metric_name(&self) -> &str {
-        self.metric.as_ref().map_or("", Key::name)
+        self.metric().map_or("", Key::name)
+    }
+
+    /// Returns the change with its interval, if pairs were measured.
+    pub fn shift(&self) -> Option<Shift> {
+        self.change()?.shift
+    }
+
+    /// Returns what profiles have shown of a metric.
+    pub fn explanation(&self) -> Option<&Explanation> {
+        Some(&self.change()?.explanation)
+    }
+
+    /// Returns the function that is to blame, if one was found.
+    pub fn function(&self) -> Option<&str> {
+        self.explanation()?.function.as_deref()
+    }
+
+    /// Returns the schedule of faults behind a violation.
+    pub fn schedule(&self) -> Option<&FailingSchedule> {
+        if let Fact::Violation(schedule) = &self.fact { schedule.as_ref() } else { None }
+    }
+
+    /// Returns that schedule for an update.
+    pub fn schedule_mut(&mut self) -> Option<&mut FailingSchedule> {
+        if let Fact::Violation(schedule) = &mut self.fact { schedule.as_mut() } else { None }
     }
 
     /// Returns the way in which the protocol fails, if the finding is a violation.
     pub fn harm(&self) -> Option<Harm> {
-        let harm = self.schedule.as_ref().map_or(Harm::Violation, |schedule| schedule.harm);
-        (self.verdict == FindingVerdict::Unsafe).then_some(harm)
+        let Fact::Violation(schedule) = &self.fact else { return None };
+        Some(schedule.as_ref().map_or(Harm::Violation, |schedule| schedule.harm))
     }
 
-    /// Returns whether the finding is a confirmed loss, accepted or not. An edit of the committed counts has no direction.
+    /// Returns the reason why the check has no verdict, if it has none.
+    pub fn omission(&self) -> Option<Omission> {
+        if let Fact::Omitted(omission) = self.fact { Some(omission) } else { None }
+    }
+
+    /// Returns the one word that files and programs have for the finding.
+    pub fn verdict(&self) -> FindingVerdict {
+        match &self.fact {
+            _ if self.is_for_reviewer() => FindingVerdict::Declared,
+            Fact::Change(change) | Fact::Outdated(Drift::Count(change)) => change.verdict,
+            Fact::SameCounts => FindingVerdict::Passed,
+            Fact::Violation(_) => FindingVerdict::Unsafe,
+            Fact::Failure | Fact::Removal | Fact::Outdated(Drift::Row) => FindingVerdict::Missing,
+            Fact::Outdated(Drift::Scenario) => FindingVerdict::Changed,
+            Fact::Edit => FindingVerdict::Declared,
+            Fact::Omitted(Omission::New) => FindingVerdict::New,
+            Fact::Omitted(_) => FindingVerdict::Inconclusive,
+        }
+    }
+
+    /// Returns whether the change accepts or declares the finding, so that the reviewer decides.
+    pub fn is_for_reviewer(&self) -> bool {
+        self.excuse.as_ref().is_some_and(|excuse| *excuse != Excuse::Known)
+    }
+
+    /// Returns whether the finding is a confirmed loss, accepted or not.
     pub fn is_loss(&self) -> bool {
-        let is_declared = self.verdict == FindingVerdict::Declared
-            && self.better != Better::Neither
-            && worsening_of(self) > Some(0.0);
-        self.verdict == FindingVerdict::Regressed || is_declared
+        matches!(&self.fact, Fact::Change(change) if change.verdict == FindingVerdict::Regressed)
+    }
+
+    /// Returns whether the finding is a loss that blocks.
+    pub fn is_blocking_loss(&self) -> bool {
+        self.is_loss() && self.effect == VerdictEffect::Block
+    }
+
+    /// Returns whether the finding is a confirmed gain.
+    pub fn is_gain(&self) -> bool {
+        matches!(&self.fact, Fact::Change(change) if change.verdict == FindingVerdict::Improved)
+    }
+
+    /// Returns the relative change, which is positive if the value got worse.
+    pub fn worsening(&self) -> Option<f64> {
+        let change = self.change()?;
+        change.relative().map(|relative| if change.better == Better::Higher { -relative } else { relative })
+    }
+
+    /// Returns the logarithm of the factor by which a value got worse or better, or 0 if it has no direction. A change from
+    /// or to zero is the largest.
+    pub fn size(&self) -> f64 {
+        let relative =
+            self.change().filter(|change| change.better != Better::Neither).and_then(Change::relative);
+        relative.map(|relative| relative.ln_1p().abs()).filter(|size| !size.is_nan()).unwrap_or(0.0)
     }
 
     /// Returns whether the whole cost has passed, and the library's own change is worth showing even so.
     pub fn shows_library(&self) -> bool {
-        self.explanation.library.is_some_and(|library| library.is_notable)
-    }
-
-    /// Leaves the decision on this finding to the reviewer.
-    pub fn excuse_with(&mut self, excuse: Excuse) {
-        self.verdict = FindingVerdict::Declared;
-        self.effect = VerdictEffect::Warn;
-        self.excuse = Some(excuse);
+        self.explanation()
+            .and_then(|explanation| explanation.library)
+            .is_some_and(|library| library.is_notable)
     }
 
     /// Returns all words of the finding but its story, on one line.
     pub fn details(&self) -> Option<String> {
-        let causes = Some(self.explanation.causes.join("; ")).filter(|causes| !causes.is_empty());
-        let reason = causes.or(self.reason.clone());
-        let reason =
-            if self.is_known { Some(format!("known: {}", reason.unwrap_or_default())) } else { reason };
-        let of_schedule =
-            self.schedule.iter().flat_map(|schedule| [&schedule.repeat, &schedule.remark]).flatten();
-        let excuse = self.excuse.iter().map(Excuse::sentence);
-        let parts: Vec<String> = excuse.chain(reason).chain(of_schedule.cloned()).collect();
+        let causes = self.explanation().map(|explanation| explanation.causes.join("; "));
+        let mut parts = Vec::from_iter(causes.filter(|causes| !causes.is_empty()).or(self.reason.clone()));
+        match &self.excuse {
+            Some(Excuse::Known) => parts = vec![format!("known: {}", parts.concat())],
+            Some(excuse) => parts.insert(0, excuse.sentence()),
+            None => {}
+        }
+        if let Some(schedule) = self.schedule() {
+            parts.extend(
+                schedule.repeat.iter().map(|command| format!("`{command}`")).chain(schedule.remark.clone()),
+            );
+        }
         (!parts.is_empty()).then(|| parts.join("; "))
     }
 }
@@ -228,37 +289,9 @@ impl Excuse {
     /// Returns the excuse in words.
     pub fn sentence(&self) -> String {
         match self {
+            Excuse::Known => "known".into(),
             Excuse::Accepted { file, line, reason } => format!("accepted in {file}, line {line}: {reason}"),
-            Excuse::Policy(edit) => {
-                format!("it passes only because the change's policy {edit}: the reviewer decides")
-            }
+            Excuse::Declared(how) => format!("{how}: the reviewer decides"),
         }
     }
-}
-
-/// Returns the relative change, which is positive if the value got worse.
-pub fn worsening_of(finding: &Finding) -> Option<f64> {
-    let counted = finding.base.zip(finding.head).map(|(base, head)| head / base - 1.0);
-    let change = finding.shift.map(|shift| shift.relative).or(counted)?;
-    Some(if finding.better == Better::Higher { -change } else { change })
-}
-
-/// Returns the logarithm of the factor by which a value got worse or better, or 0 if it has no direction. A change from
-/// or to zero is the largest.
-pub fn size_of_change(finding: &Finding) -> f64 {
-    let ratio = finding.base.zip(finding.head).map(|(base, head)| head / base);
-    let size = finding.shift.map(|shift| 1.0 + shift.relative).or(ratio).map(|ratio| ratio.ln().abs());
-    size.filter(|size| !size.is_nan() && finding.better != Better::Neither).unwrap_or(0.0)
-}
-
-/// Returns the finding that changed sources gave the base's program, so that no comparison can judge them. It
-/// fails `--strict`.
-pub fn same_program_finding(reason: String) -> Finding {
-    let about = Finding::about(SAME_PROGRAM_ROW, VerdictEffect::Block);
-    Finding { topic: Topic::Sources, verdict: FindingVerdict::Inconclusive, reason: Some(reason), ..about }
-}
-
-/// Returns a violation as one that the change has not caused.
-pub fn as_known(finding: Finding) -> Finding {
-    Finding { effect: VerdictEffect::Warn, is_known: true, ..finding }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::omission::Omission;
 use crate::shift::FindingVerdict;
 use clap::ValueEnum;
 use schemars::JsonSchema;
@@ -79,72 +80,77 @@ pub struct TierReport {
 }
 
 /// Whether a tier ran.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "status", rename_all = "snake_case")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TierStatus {
     /// The tier finished.
     Ran,
-    /// The tier was skipped.
-    NotRun {
-        /// The reason for skipping it.
-        reason: String,
-        /// Whether the policy forbids skipping the tier.
-        forbidden: bool,
-    },
-    /// The tier did not finish.
-    Failed {
-        /// The reason for the failure.
-        reason: String,
-        /// Whether the cause is a missing or unusable baseline.
-        of_baseline: bool,
-    },
+    /// The tier was skipped or did not finish, for this reason.
+    Omitted(Omission, String),
 }
 
-/// Returns the report of a tier that has run and judged nothing yet.
-pub fn empty_report(tier: Tier) -> TierReport {
-    TierReport {
-        tier,
-        status: TierStatus::Ran,
-        seconds: 0.0,
-        judged: 0,
-        findings: Vec::new(),
-        notes: Vec::new(),
-        fine_print: Vec::new(),
-    }
-}
-
-/// Returns the report without the findings that have passed, unless they have the library's own change. Of counts, those are too
-/// many to list.
-pub fn without_passed(mut report: TierReport) -> TierReport {
-    report
-        .findings
-        .retain(|finding| finding.verdict != FindingVerdict::Passed || finding.explanation.library.is_some());
-    report
-}
-
-/// Adds the judged metrics, the findings and the new notes of a part of the tier.
-pub fn add_part(report: &mut TierReport, part: TierReport) {
-    report.judged += part.judged;
-    report.findings.extend(part.findings);
-    report.fine_print.extend(part.fine_print);
-    for note in part.notes {
-        if !report.notes.contains(&note) {
-            report.notes.push(note);
+impl TierReport {
+    /// Creates the report of a tier that has run and judged nothing yet.
+    pub fn new(tier: Tier) -> TierReport {
+        TierReport {
+            tier,
+            status: TierStatus::Ran,
+            seconds: 0.0,
+            judged: 0,
+            findings: Vec::new(),
+            notes: Vec::new(),
+            fine_print: Vec::new(),
         }
     }
-}
 
-/// Marks a tier that finished without judging anything as not run, so that the report gives the reason.
-pub fn mark_not_run_if_empty(report: TierReport) -> TierReport {
-    if report.status != TierStatus::Ran || report.judged > 0 || !report.findings.is_empty() {
-        return report;
+    /// Returns the report as that of a tier which was skipped, or which ended with the findings so far.
+    pub fn omitted(self, omission: Omission, reason: impl Into<String>) -> TierReport {
+        TierReport { status: TierStatus::Omitted(omission, reason.into()), ..self }
     }
-    let reason = match report.tier {
-        Tier::Safety => "none of these protocols runs in virtual time, which fault schedules need",
-        Tier::Exact => "these protocols have no virtual-time counts, or the policy ignores all of them",
-        Tier::Instructions => "no workload of these protocols is counted, or the policy ignores all of them",
-        Tier::Paired => "base and head have no benchmark in common that the policy covers",
-        Tier::Targets => "no measured metric has a target",
-    };
-    TierReport { status: TierStatus::NotRun { reason: reason.into(), forbidden: false }, ..report }
+
+    /// Returns the report without the findings that have passed, unless they have the library's own change. Of counts, those
+    /// are too many to list.
+    pub fn without_passed(mut self) -> TierReport {
+        self.findings.retain(|finding| {
+            finding.verdict() != FindingVerdict::Passed
+                || finding.explanation().is_some_and(|one| one.library.is_some())
+        });
+        self
+    }
+
+    /// Adds a part of the tier: its judged metrics, its findings, its new notes, and its status if that is graver.
+    pub fn include(&mut self, part: TierReport) {
+        if part.omission() > self.omission() {
+            self.status = part.status;
+        }
+        self.judged += part.judged;
+        self.findings.extend(part.findings);
+        self.fine_print.extend(part.fine_print);
+        for note in part.notes {
+            if !self.notes.contains(&note) {
+                self.notes.push(note);
+            }
+        }
+    }
+
+    /// Returns the reason why the tier was skipped or did not finish.
+    pub fn omission(&self) -> Option<Omission> {
+        if let TierStatus::Omitted(omission, _) = self.status { Some(omission) } else { None }
+    }
+
+    /// Marks a tier that had no check as not run, so that the report gives the reason.
+    pub fn not_run_if_empty(self) -> TierReport {
+        if self.status != TierStatus::Ran || self.judged > 0 || !self.findings.is_empty() {
+            return self;
+        }
+        let reason = match self.tier {
+            Tier::Safety => "none of these protocols runs in virtual time, which fault schedules need",
+            Tier::Exact => "these protocols have no virtual-time counts, or the policy ignores all of them",
+            Tier::Instructions => {
+                "no workload of these protocols is counted, or the policy ignores all of them"
+            }
+            Tier::Paired => "base and head have no benchmark in common that the policy covers",
+            Tier::Targets => "no measured metric has a target",
+        };
+        self.omitted(Omission::Unsupported, reason)
+    }
 }

@@ -25,15 +25,15 @@ fn listing(tier: &TierReport) -> Listing<'_> {
     let mut values: Vec<Value<'_>> =
         tier.findings.iter().map(|finding| Value { tier: tier.tier, finding }).collect();
     values.retain(|value| {
-        value.finding.verdict != FindingVerdict::Passed
-            || value.finding.shift.is_some()
+        value.finding.verdict() != FindingVerdict::Passed
+            || value.finding.shift().is_some()
             || value.library_text().is_some()
             || tier.tier == Tier::Targets
     });
     values.sort_by(Value::by_size);
-    let has_metrics = values.iter().any(|value| value.finding.metric.is_some());
+    let has_metrics = values.iter().any(|value| value.finding.change().is_some());
     let has_base = has_metrics && tier.tier != Tier::Targets;
-    let has_intervals = values.iter().any(|value| value.finding.shift.is_some());
+    let has_intervals = values.iter().any(|value| value.finding.shift().is_some());
     let columns = [
         ("row", true),
         ("metric", has_metrics),

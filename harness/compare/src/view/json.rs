@@ -1,16 +1,15 @@
 //! The JSON form of a report. It has stories, causes and entries within its texts, and no verdict is computed from it.
 
+use crate::verdict::{
+    self, FindingVerdict, Harm, Objection, Omission, Report, Scope, Shift, SideDescription, Tier,
+    VerdictEffect,
+};
 use std::path::Path;
 
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::results::{Better, Machine};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::verdict;
-use crate::verdict::{
-    FindingVerdict, GateVerdict, Harm, Report, Scope, Shift, SideDescription, Tier, TierStatus, VerdictEffect,
-};
 
 /// Version of the schema of [`GateReport`].
 pub(crate) const GATE_SCHEMA_VERSION: u32 = 1;
@@ -19,8 +18,8 @@ const REPORT: Document = Document { what: "report of a gate", version: GATE_SCHE
 
 /// The marker in a finding's reason after which the steps that led to the finding are listed.
 const STORY_MARKER: &str = "\n\nWhat happened:\n";
-/// The marker in a note after which an entry follows that users paste into a file.
-const ENTRY_MARKER: &str = ":\n\n";
+/// The words of the note that ends with an acceptance.
+const BEFORE_ACCEPTANCE: &str = "to accept this, add to ci/accepted.toml, with your own reason:\n\n";
 /// The failures that stand in the place of a metric.
 const HARMS: [(Harm, &str); 2] = [(Harm::Crash, "health"), (Harm::Stall, "liveness")];
 
@@ -43,6 +42,46 @@ pub struct GateReport {
     pub notes: Vec<String>,
     /// The command that reproduces the report.
     pub reproduce: String,
+}
+
+/// The overall verdict of a report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum GateVerdict {
+    /// The gate has no objection.
+    Pass,
+    /// Something is inconclusive.
+    Inconclusive,
+    /// A tier could not run or did not finish.
+    ToolFailure,
+    /// A baseline is missing, out of date or unusable.
+    BaselineMissing,
+    /// Something is worse.
+    Regression,
+    /// A guarantee is violated.
+    Unsafe,
+}
+
+/// Whether a tier ran.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "status", rename_all = "snake_case")]
+pub enum TierStatus {
+    /// The tier finished.
+    Ran,
+    /// The tier was skipped.
+    NotRun {
+        /// The reason for skipping it.
+        reason: String,
+        /// Whether the policy forbids skipping the tier.
+        forbidden: bool,
+    },
+    /// The tier did not finish.
+    Failed {
+        /// The reason for the failure.
+        reason: String,
+        /// Whether the cause is a missing or unusable baseline.
+        of_baseline: bool,
+    },
 }
 
 /// The results of one tier.
@@ -121,7 +160,8 @@ impl GateReport {
 
 impl From<&verdict::Finding> for Finding {
     fn from(finding: &verdict::Finding) -> Finding {
-        let schedule = finding.schedule.as_ref();
+        let schedule = finding.schedule();
+        let change = finding.change();
         let harm = HARMS.into_iter().find(|(harm, _)| Some(*harm) == schedule.map(|schedule| schedule.harm));
         let mut reason = finding.details();
         if let Some(schedule) = schedule.filter(|schedule| !schedule.story.is_empty()) {
@@ -130,15 +170,15 @@ impl From<&verdict::Finding> for Finding {
         Finding {
             row: finding.row.to_string(),
             metric: harm.map_or(finding.metric_name(), |(_, name)| name).into(),
-            unit: finding.unit.clone(),
-            better: finding.better,
-            verdict: finding.verdict,
+            unit: change.map(|change| change.unit.clone()).unwrap_or_default(),
+            better: change.map_or(Better::Neither, |change| change.better),
+            verdict: finding.verdict(),
             effect: finding.effect,
-            base: finding.base,
-            head: finding.head,
-            shift: finding.shift,
-            tolerance: finding.tolerance,
-            owner: finding.owner.clone(),
+            base: change.and_then(|change| change.base),
+            head: change.and_then(|change| change.head),
+            shift: finding.shift(),
+            tolerance: change.map_or(0.0, |change| change.tolerance),
+            owner: change.and_then(|change| change.owner.clone()),
             reason,
         }
     }
@@ -146,10 +186,19 @@ impl From<&verdict::Finding> for Finding {
 
 impl From<&verdict::TierReport> for TierReport {
     fn from(tier: &verdict::TierReport) -> TierReport {
-        let has_control = tier.tier == Tier::Paired && !matches!(tier.status, TierStatus::NotRun { .. });
+        let status = match tier.status.clone() {
+            verdict::TierStatus::Ran => TierStatus::Ran,
+            verdict::TierStatus::Omitted(omission, reason) if omission <= Omission::Required => {
+                TierStatus::NotRun { reason, forbidden: omission == Omission::Required }
+            }
+            verdict::TierStatus::Omitted(omission, reason) => {
+                TierStatus::Failed { reason, of_baseline: omission == Omission::UnusableBase }
+            }
+        };
+        let has_control = tier.tier == Tier::Paired && !matches!(status, TierStatus::NotRun { .. });
         TierReport {
             tier: tier.tier,
-            status: tier.status.clone(),
+            status,
             seconds: tier.seconds,
             judged: tier.judged,
             findings: tier.findings.iter().map(Into::into).collect(),
@@ -163,10 +212,22 @@ impl From<&Report> for GateReport {
     fn from(report: &Report) -> GateReport {
         let tiers =
             if report.scope == Scope::Gate { report.tiers.clone() } else { vec![as_one_tier(&report.tiers)] };
-        let entry = report.entry.iter().map(|entry| format!("{}{ENTRY_MARKER}{}", entry.purpose, entry.text));
+        let entry = report.acceptance.iter().map(|entries| format!("{BEFORE_ACCEPTANCE}{entries}"));
+        let verdict = match report.objections().first() {
+            None => GateVerdict::Pass,
+            Some(Objection::Violation) => GateVerdict::Unsafe,
+            Some(Objection::Loss) => GateVerdict::Regression,
+            Some(Objection::Interrupted | Objection::Failure | Objection::Unfinished) => {
+                GateVerdict::ToolFailure
+            }
+            Some(Objection::Absence | Objection::Outdated | Objection::NoBaseline) => {
+                GateVerdict::BaselineMissing
+            }
+            Some(Objection::Inconclusive | Objection::NoGain) => GateVerdict::Inconclusive,
+        };
         GateReport {
             schema_version: GATE_SCHEMA_VERSION,
-            verdict: verdict::gate_verdict(&tiers),
+            verdict,
             base: report.base.clone(),
             head: report.head.clone(),
             machine: report.machine.clone(),
@@ -180,11 +241,19 @@ impl From<&Report> for GateReport {
 /// Returns the tiers of a comparison as the one tier `paired`, in which scripts expect all its findings.
 fn as_one_tier(tiers: &[verdict::TierReport]) -> verdict::TierReport {
     let timings = tiers.iter().find(|tier| tier.tier == Tier::Paired);
-    let mut all = timings.cloned().unwrap_or(verdict::empty_report(Tier::Paired));
+    let mut all = timings.cloned().unwrap_or(verdict::TierReport::new(Tier::Paired));
     for counts in tiers.iter().filter(|tier| tier.tier != Tier::Paired) {
-        verdict::add_part(&mut all, verdict::without_passed(counts.clone()));
+        let mut counts = counts.clone().without_passed();
+        // The timings stand in for instructions that can't be counted.
+        if let verdict::TierStatus::Omitted(omission, reason) = counts.status.clone()
+            && omission.is_excused()
+        {
+            counts.notes.push(reason);
+            counts.status = verdict::TierStatus::Ran;
+        }
+        all.include(counts);
     }
-    verdict::with_verdict_required(verdict::mark_not_run_if_empty(all))
+    all.not_run_if_empty()
 }
 
 #[cfg(test)]
@@ -195,16 +264,17 @@ mod tests {
     fn a_crash_stands_in_the_place_of_the_metric_and_its_story_follows_the_reason() {
         let schedule = verdict::FailingSchedule {
             harm: Harm::Crash,
-            repeat: Some("`explore`".into()),
+            kinds: Vec::new(),
+            repeat: Some("explore".into()),
             remark: Some("the base does not".into()),
             story: vec!["a failed.".into(), "step".into()],
         };
-        let written = Finding::from(&verdict::Finding {
-            verdict: FindingVerdict::Unsafe,
-            reason: Some("health: it panicked".into()),
-            schedule: Some(schedule),
-            ..verdict::Finding::about("safety/a/seed=1", VerdictEffect::Block)
-        });
+        let crash = verdict::Finding::new(
+            "safety/a/seed=1",
+            verdict::Fact::Violation(Some(schedule)),
+            VerdictEffect::Block,
+        );
+        let written = Finding::from(&crash.because("health: it panicked"));
         assert_eq!(written.metric, "health");
         assert_eq!(
             written.reason.unwrap(),
@@ -214,8 +284,9 @@ mod tests {
 
     #[test]
     fn the_causes_of_a_loss_are_its_reason() {
-        let mut loss = verdict::Finding::about("commit/a", VerdictEffect::Block);
+        let mut loss = verdict::Change::of(consensus_bench_data::metric::CPU_NS_PER_COMMIT);
         loss.explanation.causes = vec!["+2 ms in step (raft)".into(), "+1 ms in send".into()];
+        let loss = verdict::Finding::new("commit/a", verdict::Fact::Change(loss), VerdictEffect::Block);
         assert_eq!(Finding::from(&loss).reason.unwrap(), "+2 ms in step (raft); +1 ms in send");
     }
 }

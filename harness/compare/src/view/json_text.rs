@@ -13,7 +13,7 @@ pub struct ReportError {
 
 /// Serializes a report, and checks that it parses back unchanged. JSON has no infinity, and such an error should appear
 /// now rather than when the file is read.
-pub fn json(report: &GateReport) -> Result<String, ReportError> {
+pub fn json_text(report: &GateReport) -> Result<String, ReportError> {
     let text = serde_json::to_string_pretty(report)
         .map_err(|error| ReportError { reason: error.to_string() })?
         + "\n";
@@ -38,14 +38,14 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("gate.json");
         let report = GateReport::from(&samples::everything());
-        std::fs::write(&path, json(&report).unwrap()).unwrap();
+        std::fs::write(&path, json_text(&report).unwrap()).unwrap();
         assert_eq!(GateReport::read(&path).unwrap(), report);
-        insta::assert_snapshot!(json(&report).unwrap());
+        insta::assert_snapshot!(json_text(&report).unwrap());
     }
 
     #[test]
     fn invalid_reports_give_one_line_file_errors() {
-        let text = json(&GateReport::from(&samples::everything())).unwrap();
+        let text = json_text(&GateReport::from(&samples::everything())).unwrap();
         let error =
             |text: &str| GateReport::parse(Path::new("g.json"), text.as_bytes()).unwrap_err().to_string();
         for (broken, expected) in [
@@ -74,7 +74,7 @@ mod tests {
     fn infinity_and_nan_are_refused() {
         let mut report = GateReport::from(&samples::everything());
         report.tiers[0].seconds = f64::INFINITY;
-        let error = json(&report).unwrap_err().to_string();
+        let error = json_text(&report).unwrap_err().to_string();
         assert!(
             error.starts_with("the report as JSON: it could not be read back: invalid type: null"),
             "{error}"
@@ -82,14 +82,14 @@ mod tests {
         // `None` and NaN look the same in JSON, but are different values.
         let mut report = GateReport::from(&samples::everything());
         report.tiers[1].findings[0].head = Some(f64::NAN);
-        assert!(json(&report).is_err());
+        assert!(json_text(&report).is_err());
     }
 
     proptest! {
         #[test]
         fn any_report_round_trips_through_json(report in samples::any_report()) {
             let report = GateReport::from(&report);
-            let text = json(&report).unwrap();
+            let text = json_text(&report).unwrap();
             prop_assert_eq!(GateReport::parse(Path::new("g.json"), text.as_bytes()).unwrap(), report);
         }
 

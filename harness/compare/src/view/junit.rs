@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::words::{not_run_reason, sanitize};
-use super::{Value, decision};
+use super::{Value, headline};
 use consensus_bench_data::escape::printable;
 use consensus_bench_process::exit::EXIT_OK;
 use quick_junit::{NonSuccessKind, SerializeError, TestCase, TestCaseStatus, TestSuite};
@@ -18,15 +18,16 @@ const DECISION: &str = "decision";
 /// The case name for a finding about a whole row.
 const WHOLE_ROW_CASE: &str = "the row as a whole";
 
-pub(super) fn junit(report: &Report) -> Result<String, SerializeError> {
+/// Renders a report as JUnit XML.
+pub fn junit(report: &Report) -> Result<String, SerializeError> {
     let mut junit = quick_junit::Report::new(REPORT_NAME);
     junit.set_time(report.tiers.iter().map(duration).fold(Duration::ZERO, Duration::saturating_add));
     for tier in &report.tiers {
         junit.add_test_suite(suite(report, tier));
     }
     // Not every objection belongs to a finding or a tier.
-    if report.exit_code() != EXIT_OK && junit.failures + junit.errors == 0 {
-        let status = with_message(TestCaseStatus::non_success(NonSuccessKind::Error), &decision(report).line);
+    if report.decision().exit_code != EXIT_OK && junit.failures + junit.errors == 0 {
+        let status = with_message(TestCaseStatus::non_success(NonSuccessKind::Error), &headline(report).line);
         let mut suite = TestSuite::new(DECISION);
         suite.add_test_case(case(REPORT_NAME, DECISION, status, ""));
         junit.add_test_suite(suite);
@@ -50,7 +51,7 @@ fn suite(report: &Report, tier: &TierReport) -> TestSuite {
         .map(|note| sanitize(note));
     let again = format!("To reproduce: {}", printable(report.reproduce.trim()));
     suite.set_system_out(
-        [decision(report).line].into_iter().chain(notes).chain([again]).collect::<Vec<_>>().join("\n"),
+        [headline(report).line].into_iter().chain(notes).chain([again]).collect::<Vec<_>>().join("\n"),
     );
     suite
 }
@@ -63,10 +64,8 @@ fn duration(tier: &TierReport) -> Duration {
 fn case_of_tier(tier: &TierReport) -> TestCase {
     let status = match &tier.status {
         TierStatus::Ran => TestCaseStatus::success(),
-        TierStatus::NotRun { forbidden: false, .. } => TestCaseStatus::skipped(),
-        TierStatus::NotRun { .. } | TierStatus::Failed { .. } => {
-            TestCaseStatus::non_success(NonSuccessKind::Error)
-        }
+        TierStatus::Omitted(omission, _) if omission.is_excused() => TestCaseStatus::skipped(),
+        TierStatus::Omitted(..) => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
     let status = match not_run_reason(tier) {
         Some(why) => with_message(status, &why),
@@ -85,10 +84,11 @@ fn case_of_finding(value: Value<'_>) -> TestCase {
         .collect::<Vec<_>>()
         .join("; ");
     let status = if value.is_blocking() {
-        let mut failure = TestCaseStatus::non_success(NonSuccessKind::Failure);
-        failure.set_type(finding.verdict.name()).set_description(&sentence);
+        let kind = if finding.omission().is_some() { NonSuccessKind::Error } else { NonSuccessKind::Failure };
+        let mut failure = TestCaseStatus::non_success(kind);
+        failure.set_type(finding.verdict().name()).set_description(&sentence);
         with_message(failure, &sentence)
-    } else if finding.verdict == FindingVerdict::Inconclusive {
+    } else if finding.verdict() == FindingVerdict::Inconclusive {
         with_message(TestCaseStatus::skipped(), &sentence)
     } else {
         TestCaseStatus::success()
@@ -156,8 +156,9 @@ mod tests {
 
     #[test]
     fn a_command_that_fails_has_a_case_that_fails() {
-        let obstacles = vec![(crate::verdict::Objection::NoBaseline, "nothing could be compared".into())];
-        let xml = junit(&Report { obstacles, ..samples::pass() }).unwrap();
+        let mut idle = samples::pass();
+        idle.tiers.iter_mut().for_each(|tier| tier.judged = 0);
+        let xml = junit(&idle).unwrap();
         assert_eq!(counts(&xml)[2], (DECISION.into(), [0, 0, 0, 1]));
     }
 
@@ -179,8 +180,8 @@ mod tests {
     #[test]
     fn failed_tier_or_skipped_required_tier_is_an_error() {
         let mut report = samples::pass();
-        report.tiers[0].status = TierStatus::Failed { reason: "it broke".into(), of_baseline: false };
-        report.tiers[1].status = TierStatus::NotRun { reason: "no tool".into(), forbidden: true };
+        report.tiers[0].status = TierStatus::Omitted(crate::verdict::Omission::Error, "it broke".into());
+        report.tiers[1].status = TierStatus::Omitted(crate::verdict::Omission::Required, "no tool".into());
         let xml = junit(&report).unwrap();
         assert!(counts(&xml).iter().all(|(_, counts)| *counts == [0, 0, 0, 1]), "{xml}");
         assert!(xml.contains("message=\"not run, which the policy forbids: no tool\""), "{xml}");
@@ -191,7 +192,7 @@ mod tests {
         fn no_text_breaks_the_xml(report in samples::any_report()) {
             let xml = junit(&report).unwrap();
             let read = quick_junit::Report::deserialize_from_str(&xml).unwrap();
-            prop_assert_eq!(read.test_suites.len(), report.tiers.len());
+            prop_assert_eq!(read.test_suites.iter().filter(|suite| *suite.name != *DECISION).count(), report.tiers.len());
             for (suite, tier) in read.test_suites.iter().zip(&report.tiers) {
                 prop_assert_eq!(suite.test_cases.len(), tier.findings.len() + 1);
                 for (case, finding) in suite.test_cases[1..].iter().zip(&tier.findings) {

@@ -1,10 +1,11 @@
 //! Renders a report as a pull request comment in GitHub's Markdown, within the length limit for comments. A marker lets
 //! a later run find the comment to replace.
 
+use super::grid::grid;
+use super::next_step::{Paste, pasted};
 use super::words::{TIER_HEADS, describe_machine, describe_sides, sanitize, tier_cells, tiers_left_out};
-use super::{Listing, causes, decision, listings, next_steps};
+use super::{Listing, causes, headline, listings, next_steps};
 use crate::pairing::OTHER_HARNESS;
-use consensus_bench_data::escape::printable;
 use consensus_bench_table::{Cell, Table, markdown_text};
 
 use crate::verdict::{Objection, Report, Scope, Tier};
@@ -31,7 +32,8 @@ const OMISSION_NOTE_BYTES: usize = 160;
 const DETAILS_OPEN: &str = "<details><summary>Notes and every value</summary>\n";
 const DETAILS_CLOSE: &str = "\n</details>\n\n";
 
-pub(super) fn markdown(report: &Report) -> String {
+/// Renders a report as a comment.
+pub fn markdown(report: &Report) -> String {
     render_within(report, LONGEST_COMMENT, MAX_ROWS)
 }
 
@@ -40,7 +42,10 @@ fn render_within(report: &Report, longest: usize, max_rows: usize) -> String {
     let max_bytes = longest.saturating_sub(reproduce.len() + DETAILS_CLOSE.len() + OMISSION_NOTE_BYTES);
     let mut page = Page { text: String::new(), max_bytes, max_rows, left_out: 0 };
     page.line(MARKER);
-    page.line(&format!("## {}\n", text(&decision(report).line)));
+    page.line(&format!("## {}\n", text(&headline(report).line)));
+    if report.scope == Scope::Protocols {
+        page.line(&format!("{}\n", grid(report, "", |_| Cell::default()).markdown()));
+    }
     add_summary(&mut page, report);
     let is_folded = page.line(DETAILS_OPEN);
     page.line(&format!("{}, on {}\n", text(&describe_sides(report)), text(&describe_machine(report))));
@@ -57,7 +62,7 @@ fn render_within(report: &Report, longest: usize, max_rows: usize) -> String {
     page.finish(&reproduce)
 }
 
-/// Adds what is not folded: the causes, what limits the decision, and the next steps.
+/// Adds what is not folded: the causes, what limits the headline, and the next steps.
 fn add_summary(page: &mut Page, report: &Report) {
     let causes = causes(report, false);
     let items = causes.iter().map(|cause| {
@@ -77,8 +82,17 @@ fn add_summary(page: &mut Page, report: &Report) {
         page.line(&format!("What happened in {}:\n\n{}", text(&row), fenced("text", &steps.join("\n"))));
     }
     for step in next_steps(report) {
-        let paste = step.paste.map(|paste| format!("\n{}", fenced(paste.language, &paste.text)));
-        page.line(&format!("{}\n{}", item(&step.text), paste.unwrap_or_default()));
+        let text = item(&step.text);
+        page.line(&match step.paste {
+            None => format!("{text}\n"),
+            Some(Paste::Commands(commands)) => format!("{text}\n\n{}", fenced("sh", &commands)),
+            Some(Paste::Acceptance(entries)) => {
+                format!(
+                    "<details><summary>Or accept it</summary>\n\n{text}\n\n{}\n</details>\n",
+                    fenced("toml", &entries)
+                )
+            }
+        });
     }
 }
 
@@ -188,7 +202,7 @@ fn add_listing(page: &mut Page, Listing { tier, heads, lines }: &Listing<'_>, sc
 
 /// Returns the section with the command that reproduces the report.
 fn reproduce_section(report: &Report) -> String {
-    let command = printable(report.reproduce.trim());
+    let command = pasted(report, &report.reproduce);
     if command.len() > MAX_COMMAND_BYTES {
         return "The command to reproduce this is too long for a comment; the JSON report has it.\n".into();
     }
@@ -203,7 +217,7 @@ fn fenced(language: &str, text: &str) -> String {
 }
 
 /// Escapes text so that Markdown shows it literally, on one line. Commands between backticks become code.
-pub fn text(text: &str) -> String {
+pub(super) fn text(text: &str) -> String {
     let text = shortened(text);
     let parts: Vec<_> = text.split('`').collect();
     // A mention is escaped with backticks too, and a bar would end a table's cell even in code.
@@ -226,6 +240,7 @@ fn shortened(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::escape::printable;
     use proptest::prelude::*;
     use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 

@@ -1,16 +1,15 @@
-//! The next steps that a report suggests.
+//! The next steps that a report suggests. A pass has none.
 
-use crate::verdict::{FindingVerdict, Objection, Report, RowName, Scope, Tier};
 use consensus_bench_data::escape::{as_typed, printable};
-use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::with_own_command;
-use consensus_bench_run::workloads::CodePath;
+use consensus_bench_table::distinct;
 
 use super::value::{Value, values};
 use super::words::sanitize;
+use crate::verdict::{Objection, Report, SOURCES_ROW, Scope, Tier, Word};
 
-/// The command that measures one workload alone if its row is appended.
-const COMMAND_FOR_WORKLOAD: &str = "cargo consensus-bench run --scenario";
+/// The most commands that repeat failing schedules.
+const MAX_COMMANDS: usize = 3;
 
 /// A sentence, with the text that it asks the reader to paste.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,52 +22,78 @@ pub struct Step {
 
 /// A text to paste.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Paste {
-    /// The language, as Markdown names it.
-    pub language: &'static str,
-    /// The text.
-    pub text: String,
+pub enum Paste {
+    /// Commands for a shell.
+    Commands(String),
+    /// An acceptance, which a view folds if it can.
+    Acceptance(String),
 }
 
 impl Step {
     fn plain(text: &str) -> Step {
         Step { text: sanitize(text), paste: None }
     }
-
-    fn with(text: &str, language: &'static str, paste: &str) -> Step {
-        let lines: Vec<String> = paste.lines().map(printable).collect();
-        Step { paste: Some(Paste { language, text: lines.join("\n") }), ..Step::plain(text) }
-    }
 }
 
-/// Returns the next steps, which are none if nothing is left to do.
+/// Returns a command as it is pasted at the top of the repository.
+pub(super) fn pasted(report: &Report, command: &str) -> String {
+    printable(&match &report.folder {
+        Some(folder) => format!("(cd {} && {})", as_typed(folder), command.trim()),
+        None => command.trim().into(),
+    })
+}
+
+/// Returns the next steps.
 pub fn next_steps(report: &Report) -> Vec<Step> {
-    let blocking = || values(report).filter(Value::is_blocking);
-    let mut steps = Vec::new();
-    if report.has(Objection::Violation) || report.has(Objection::Failure) {
-        steps.push(step_for_bug(report));
+    if matches!(report.decision().word, Word::Passed | Word::Proven | Word::NotProven)
+        || report.scope == Scope::Protocols
+    {
+        return Vec::new();
     }
-    if blocking().any(|value| value.objection() == Some(Objection::Loss)) {
-        steps.push(step_for_loss(report));
+    let with_commands = |text: &str, commands: &[&str]| {
+        let commands: Vec<String> = commands.iter().map(|command| pasted(report, command)).collect();
+        Step { paste: Some(Paste::Commands(commands.join("\n"))), ..Step::plain(text) }
+    };
+    let again = report.again.as_deref().unwrap_or(&report.reproduce);
+    let shown_again = |text: &str| match again {
+        "" => Step::plain(text),
+        command => with_commands(&format!("{text} This command shows it again:"), &[command]),
+    };
+    let blocking = values(report).filter(Value::is_blocking);
+    let mut steps = Vec::new();
+    match report.gravest().and_then(|(_, finding)| Some((Objection::of_finding(finding)?, finding))) {
+        Some((Objection::Violation | Objection::Failure, finding)) if finding.row == SOURCES_ROW => {
+            steps.push(Step::plain("Fix the build."))
+        }
+        Some((Objection::Violation | Objection::Failure, _)) => {
+            steps.push(match commands_of_schedules(blocking.clone())[..] {
+                [] => shown_again("Fix the bug."),
+                ref commands => with_commands("Fix the bug. To repeat its schedule, run:", commands),
+            })
+        }
+        Some((Objection::Loss, _)) => steps.push(shown_again("Remove the loss.")),
+        _ => {}
     }
     if report.has(Objection::Absence) {
         steps.push(Step::plain("Restore what is missing."));
     }
-    steps.extend(
-        report.entry.iter().map(|entry| Step::with(&format!("Or, {}:", entry.purpose), "toml", &entry.text)),
-    );
+    if let Some(entries) = &report.acceptance {
+        let text = "Or accept it: commit this in ci/accepted.toml, with your own reason.";
+        let lines: Vec<String> = entries.lines().map(printable).collect();
+        steps.push(Step { paste: Some(Paste::Acceptance(lines.join("\n"))), ..Step::plain(text) });
+    }
     let renew = if steps.is_empty() { "Renew" } else { "If the counts then still differ, renew" };
     for tier in [Tier::Exact, Tier::Instructions] {
-        if blocking().any(|value| value.tier == tier && value.objection() == Some(Objection::Outdated)) {
+        if blocking.clone().any(|value| value.tier == tier && value.objection() == Some(Objection::Outdated))
+        {
             let command = with_own_command(format!("cargo consensus-bench baseline {tier}"));
-            steps.push(Step::with(
+            steps.push(with_commands(
                 &format!("{renew} the committed counts, and commit the file:"),
-                "sh",
-                &command,
+                &[&command],
             ));
         }
     }
-    if steps.is_empty() && report.exit_code() != EXIT_OK {
+    if steps.is_empty() {
         let has_bad_base =
             report.scope == Scope::Gate && report.base.is_some() && report.has(Objection::NoBaseline);
         let of_base = if has_bad_base {
@@ -80,58 +105,23 @@ pub fn next_steps(report: &Report) -> Vec<Step> {
             "Resolve what prevents a verdict, and run the command again.{of_base}"
         )));
     }
-    if steps.is_empty() && report.findings().any(|finding| finding.verdict == FindingVerdict::Declared) {
-        steps.push(Step::plain("Review what the change declares or accepts, before you merge it."));
-    }
     steps.extend(report.advice.iter().map(|advice| Step::plain(advice)));
-    if let Some(first) = steps.first_mut() {
-        first.text.insert_str(0, "Next step: ");
-    }
+    steps[0].text.insert_str(0, "Next step: ");
     steps
 }
 
-/// Returns the step for violations and failures, with a command if only another setting shows them.
-fn step_for_bug(report: &Report) -> Step {
-    let is_bug =
-        |value: &Value<'_>| matches!(value.objection(), Some(Objection::Violation | Objection::Failure));
-    let commands: Option<Vec<String>> = (values(report).filter(Value::is_blocking).filter(is_bug))
-        .map(|value| command_with_setting(&value.finding.row))
+/// Returns a command for each protocol that fails under a schedule: that of the schedule with a story, or else of the first.
+fn commands_of_schedules<'a>(blocking: impl Iterator<Item = Value<'a>>) -> Vec<&'a str> {
+    let failing: Vec<_> = blocking
+        .filter_map(|value| Some((value.finding.row.protocol(), value.finding.schedule()?)))
         .collect();
-    match commands.unwrap_or_default().first() {
-        Some(command) => {
-            Step::with("Fix the bug. This command runs its workload under that setting:", "sh", command)
-        }
-        None => Step::plain("Fix the bug."),
-    }
-}
-
-/// Returns the step for losses, with the command that measures the largest one alone.
-fn step_for_loss(report: &Report) -> Step {
-    let is_gate = report.scope == Scope::Gate;
-    let command = if is_gate { Some(COMMAND_FOR_WORKLOAD) } else { report.command_for_row.as_deref() };
-    let command_for = |row: &RowName| {
-        let can_be_typed = row.detail().is_none() && (!is_gate || CodePath::named(row.benchmark()).is_some());
-        let plain = command.filter(|_| can_be_typed).map(|command| format!("{command} {}", typed(row)));
-        plain.map(with_own_command).or_else(|| command_with_setting(row))
+    let command_of = |protocol: &str| {
+        let own = failing.iter().filter(|(other, _)| *other == protocol);
+        own.min_by_key(|(_, schedule)| schedule.story.is_empty())?.1.repeat.as_deref()
     };
-    let mut losses: Vec<Value<'_>> = values(report)
-        .filter(|value| value.is_cost() && value.objection() == Some(Objection::Loss))
-        .collect();
-    losses.sort_by(Value::by_size);
-    match losses.iter().find_map(|value| command_for(&value.finding.row)) {
-        Some(command) => {
-            Step::with("Remove the loss. This command measures its benchmark alone:", "sh", &command)
-        }
-        None => Step::plain("Remove the loss."),
-    }
-}
-
-/// Returns the command that runs a row under its setting, if it has one.
-fn command_with_setting(row: &RowName) -> Option<String> {
-    let (name, setting) = row.split_setting()?;
-    Some(with_own_command(format!("{COMMAND_FOR_WORKLOAD} {} --set {}", typed(name), typed(setting))))
-}
-
-fn typed(word: &str) -> String {
-    as_typed(&sanitize(word)).to_string()
+    distinct(failing.iter().map(|(protocol, _)| *protocol))
+        .into_iter()
+        .filter_map(command_of)
+        .take(MAX_COMMANDS)
+        .collect()
 }

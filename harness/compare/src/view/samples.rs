@@ -8,40 +8,35 @@ use proptest::option;
 use proptest::prelude::*;
 
 use crate::verdict::{
-    Finding, FindingVerdict, Report, Shift, SideDescription, Tier, TierReport, TierStatus, Topic,
-    VerdictEffect,
+    Change, Drift, Excuse, Fact, Finding, FindingVerdict, Omission, Report, Scope, Shift, SideDescription,
+    Tier, TierReport, TierStatus, VerdictEffect,
 };
 
-fn finding(row: &str, metric: &str, unit: &str, verdict: FindingVerdict) -> Finding {
-    Finding {
-        metric: (!metric.is_empty()).then(|| Key::parse(metric)),
-        unit: unit.into(),
-        better: Better::Lower,
-        verdict,
-        ..Finding::about(row, VerdictEffect::Block)
-    }
+fn finding(row: &str, fact: Fact) -> Finding {
+    Finding::new(row, fact, VerdictEffect::Block)
 }
 
-fn counted(metric: &str, base: f64, head: f64, verdict: FindingVerdict) -> Finding {
-    Finding { base: Some(base), head: Some(head), ..finding("cost/raft-rs", metric, "1", verdict) }
+fn change(metric: &str, unit: &str, verdict: FindingVerdict) -> Change {
+    Change { unit: unit.into(), better: Better::Lower, verdict, ..Change::of(&Key::parse(metric)) }
 }
 
-fn measured(row: &str, metric: &str, base: f64, head: f64, verdict: FindingVerdict) -> Finding {
+fn counted(metric: &str, verdict: FindingVerdict, values: [f64; 2]) -> Change {
+    change(metric, "1", verdict).judged(verdict, values)
+}
+
+fn measured(row: &str, verdict: FindingVerdict, [base, head]: [f64; 2]) -> Finding {
     let relative = head / base - 1.0;
-    Finding {
-        base: Some(base),
-        head: Some(head),
-        tolerance: 0.05,
-        shift: Some(Shift {
-            relative,
-            lower: relative - 0.021,
-            upper: relative + 0.019,
-            p: 0.0004,
-            pairs: 24,
-            detectable: 0.015,
-        }),
-        ..finding(row, metric, "ns", verdict)
-    }
+    let shift = Shift {
+        relative,
+        lower: relative - 0.021,
+        upper: relative + 0.019,
+        p: 0.0004,
+        pairs: 24,
+        detectable: 0.015,
+    };
+    let owner = (verdict == FindingVerdict::Regressed).then(|| "net".into());
+    let cpu = change("cpu_ns_per_commit", "ns", verdict).judged(verdict, [base, head]);
+    finding(row, Fact::Change(Change { tolerance: 0.05, shift: Some(shift), owner, ..cpu }))
 }
 
 fn tier(tier: Tier, seconds: f64, judged: usize, findings: Vec<Finding>) -> TierReport {
@@ -60,44 +55,40 @@ fn report(tiers: Vec<TierReport>) -> Report {
     let base = SideDescription { name: "origin/main".into(), commit: Some("9f8e7d6".into()) };
     let head = SideDescription { name: "HEAD".into(), commit: Some("1a2b3c4+".into()) };
     let reproduce = "cargo consensus-bench gate --tier safety,exact,instructions,paired --base origin/main";
-    Report { machine: machine(), reproduce: reproduce.into(), ..Report::new(Some(base), head, tiers) }
+    Report {
+        machine: machine(),
+        reproduce: reproduce.into(),
+        ..Report::new(Scope::Gate, Some(base), head, tiers)
+    }
 }
 
 /// Returns a report with nearly every kind of finding.
 pub(super) fn everything() -> Report {
     use FindingVerdict as Found;
-    let unsafe_row = Finding {
-        reason: Some("seed 17: replicas 0 and 2 differ at slot 7".into()),
-        ..finding("explore/pbft", "", "", Found::Unsafe)
-    };
+    let unsafe_row =
+        finding("explore/pbft", Fact::Violation(None)).because("seed 17: replicas 0 and 2 differ at slot 7");
+    let messages = counted("lan_replicas_3_clients_1_messages_per_commit", Found::Regressed, [4.0, 4.25]);
+    let bytes = counted("lan_replicas_3_clients_1_bytes_per_commit", Found::Improved, [379.616, 371.5]);
+    let gone = change("planet13_replicas_13_clients_64_control_messages_per_delivery", "1", Found::Missing);
+    let batches =
+        Change { better: Better::Neither, ..counted("lan_replicas_3_batches", Found::Changed, [0.0, 3.0]) };
     let exact = vec![
-        counted("lan_replicas_3_clients_1_messages_per_commit", 4.0, 4.25, Found::Regressed),
-        counted("lan_replicas_3_clients_1_bytes_per_commit", 379.616, 371.5, Found::Declared),
-        Finding {
-            row: "virtual_scalability/plumtree".into(),
-            owner: Some("gossip".into()),
-            reason: Some("the committed counts do not have it".into()),
-            ..finding(
-                "",
-                "planet13_replicas_13_clients_64_control_messages_per_delivery",
-                "1",
-                Found::Missing,
-            )
-        },
-        Finding { head: Some(12.0), ..finding("wan/swim", "wan_rounds_per_commit", "1", Found::New) },
-        Finding {
-            better: Better::Neither,
-            topic: Topic::Record,
-            ..counted("lan_replicas_3_batches", 0.0, 3.0, Found::Changed)
-        },
+        finding("cost/raft-rs", Fact::Change(messages)),
+        finding("cost/raft-rs", Fact::Outdated(Drift::Count(bytes)))
+            .excused(Excuse::Declared("the committed count changes too".into())),
+        finding(
+            "virtual_scalability/plumtree",
+            Fact::Change(Change { owner: Some("gossip".into()), ..gone }),
+        )
+        .because("the committed counts do not have it"),
+        finding(
+            "wan/swim",
+            Fact::Change(Change { head: Some(12.0), ..change("wan_rounds_per_commit", "1", Found::New) }),
+        ),
+        finding("cost/raft-rs", Fact::Outdated(Drift::Count(batches))),
     ];
-    let instructions = TierReport {
-        status: TierStatus::NotRun {
-            reason: "valgrind is not installed: `apt-get install valgrind`".into(),
-            forbidden: false,
-        },
-        ..tier(Tier::Instructions, 0.0, 0, Vec::new())
-    };
+    let instructions = TierReport::new(Tier::Instructions)
+        .omitted(Omission::NoTool, "valgrind is not installed: `apt-get install valgrind`");
     let paired = TierReport {
         fine_print: vec!["a remark for the details".into()],
         notes: vec![
@@ -108,29 +99,19 @@ pub(super) fn everything() -> Report {
             181.25,
             32,
             vec![
-                Finding {
-                    owner: Some("net".into()),
-                    ..measured("commit/raft-rs", "cpu_ns_per_commit", 1520.0, 1711.0, Found::Regressed)
-                },
-                measured("commit/openraft", "cpu_ns_per_commit", 9100.0, 8200.0, Found::Improved),
-                measured("commit/pbft", "cpu_ns_per_commit", 9100.0, 9110.0, Found::Passed),
-                Finding {
-                    reason: Some("24 pairs do not separate it from the tolerance".into()),
-                    ..measured("commit/abd", "cpu_ns_per_commit", 700.0, 731.0, Found::Inconclusive)
-                },
-                Finding {
-                    reason: Some("threads waited for a core".into()),
-                    ..finding("commit/abd", "response_ns_p99", "ns", Found::Inconclusive)
-                },
+                measured("commit/raft-rs", Found::Regressed, [1520.0, 1711.0]),
+                measured("commit/openraft", Found::Improved, [9100.0, 8200.0]),
+                measured("commit/pbft", Found::Passed, [9100.0, 9110.0]),
+                measured("commit/abd", Found::Inconclusive, [700.0, 731.0])
+                    .because("24 pairs do not separate it from the tolerance"),
+                finding("commit/abd", Fact::Change(change("response_ns_p99", "ns", Found::Inconclusive)))
+                    .because("threads waited for a core"),
             ],
         )
     };
-    let missed = Finding {
-        effect: VerdictEffect::Warn,
-        head: Some(151e6),
-        reason: Some("not above 100 ms".into()),
-        ..finding("high_load/raft-rs", "response_ns_p99", "ns", Found::Regressed)
-    };
+    let p99 = Change { head: Some(151e6), ..change("response_ns_p99", "ns", Found::Regressed) };
+    let missed =
+        Finding::new("high_load/raft-rs", Fact::Change(p99), VerdictEffect::Warn).because("not above 100 ms");
     let tiers = vec![
         tier(Tier::Safety, 41.23, 13, vec![unsafe_row]),
         tier(Tier::Exact, 9.31, 1200, exact),
@@ -194,16 +175,29 @@ fn any_finding() -> impl Strategy<Value = Finding> {
     (texts, numbers, verdict, effect).prop_map(|(texts, numbers, verdict, effect)| {
         let (row, metric, unit, owner, reason) = texts;
         let (base, head, shift, tolerance) = numbers;
-        let like = finding(&row, &metric, &unit, verdict);
-        Finding { effect, base, head, shift, tolerance, owner, reason, ..like }
+        let change = Change { base, head, shift, tolerance, owner, ..change(&metric, &unit, verdict) };
+        let fact = match verdict {
+            Found::Unsafe => Fact::Violation(None),
+            Found::Declared => Fact::Edit,
+            Found::Changed => Fact::Outdated(Drift::Count(change)),
+            Found::Missing if metric.is_empty() => Fact::Failure,
+            Found::Inconclusive if metric.is_empty() => Fact::Omitted(Omission::Error),
+            _ => Fact::Change(change),
+        };
+        Finding { reason, ..Finding::new(row, fact, effect) }
     })
 }
 
 fn any_tier() -> impl Strategy<Value = TierReport> {
     let status = prop_oneof![
         Just(TierStatus::Ran),
-        (name(), any::<bool>()).prop_map(|(reason, forbidden)| TierStatus::NotRun { reason, forbidden }),
-        (name(), any::<bool>()).prop_map(|(reason, of_baseline)| TierStatus::Failed { reason, of_baseline }),
+        (
+            prop::sample::select(
+                &[Omission::NoTool, Omission::Required, Omission::UnusableBase, Omission::Error][..]
+            ),
+            name()
+        )
+            .prop_map(|(omission, reason)| TierStatus::Omitted(omission, reason)),
     ];
     let name = prop::sample::select(Tier::ALL.to_vec());
     (name, status, finite(), vec(any_finding(), 0..6), vec(self::name(), 0..2), vec(self::name(), 0..2))

@@ -1,14 +1,14 @@
 //! Renders a report for a terminal.
 
-use crate::verdict::{Objection, Report, Scope, TierReport};
+use crate::verdict::{Omission, Report, Scope, TierReport};
 use consensus_bench_data::escape::printable;
 use consensus_bench_table::{NO_BREAK, Table, distinct, wrapped};
 
 use super::causes::causes;
-use super::decision::decision;
 use super::details::{Listing, listings};
 use super::grid::{grid, legend};
-use super::next_step::{Step, next_steps};
+use super::headline::headline;
+use super::next_step::{Paste, Step, next_steps, pasted};
 use super::words::{
     TIER_HEADS, describe_machine, describe_sides, not_run_reason, sanitize, tier_cells, tiers_left_out,
 };
@@ -29,9 +29,11 @@ pub fn full_text(report: &Report) -> String {
 fn render(report: &Report, is_whole: bool) -> String {
     let is_gate = report.scope == Scope::Gate;
     let machine = if is_gate { format!(", on {}", describe_machine(report)) } else { String::new() };
+    let sides =
+        (report.scope != Scope::Protocols).then(|| paragraph(&(describe_sides(report) + &machine), ""));
     let causes = causes(report, is_whole);
-    let mut parts = vec![
-        vec![decision(report).line, paragraph(&(describe_sides(report) + &machine), "")],
+    let mut parts: Vec<Vec<String>> = vec![
+        [headline(report).line].into_iter().chain(sides).collect(),
         causes
             .iter()
             .flat_map(|cause| {
@@ -46,9 +48,10 @@ fn render(report: &Report, is_whole: bool) -> String {
     parts.extend(stories.map(|(row, steps)| [vec![format!("What happened in {row}:")], steps].concat()));
     let of_step = |step: Step| {
         // A text to paste is not wrapped, and a command is indented.
-        let paste = step
-            .paste
-            .map(|paste| if paste.language == "sh" { format!("  {}", paste.text) } else { paste.text });
+        let paste = step.paste.map(|paste| match paste {
+            Paste::Commands(commands) => format!("  {}", commands.replace('\n', "\n  ")),
+            Paste::Acceptance(entries) => entries,
+        });
         [paragraph(&step.text, "")].into_iter().chain(paste)
     };
     parts.push(next_steps(report).into_iter().flat_map(of_step).collect());
@@ -61,9 +64,12 @@ fn render(report: &Report, is_whole: bool) -> String {
         parts.push(notes.collect());
         let has_more = !is_whole && report.findings().next().is_some();
         let details = if has_more { " (`--verbose` shows every value)" } else { "" };
-        parts.push(vec![format!("To reproduce{details}:\n  {}", printable(report.reproduce.trim()))]);
+        parts.push(vec![format!("To reproduce{details}:\n  {}", pasted(report, &report.reproduce))]);
     } else {
         parts.last_mut().into_iter().for_each(|last| last.extend(notes.clone()));
+    }
+    if report.scope == Scope::Proof {
+        parts.push(vec![format!("To repeat:\n  {}", printable(&report.reproduce))]);
     }
     parts.retain(|lines| !lines.is_empty());
     parts.iter().map(|lines| lines.join("\n")).collect::<Vec<_>>().join("\n\n")
@@ -73,7 +79,7 @@ fn notes_of(tier: &TierReport, is_whole: bool) -> impl Iterator<Item = String> {
     let notes = tier.notes.iter().chain(tier.fine_print.iter().filter(move |_| is_whole));
     // The causes have the reason of a tier that objects.
     not_run_reason(tier)
-        .filter(|_| Objection::of_status(&tier.status).is_none())
+        .filter(|_| tier.omission().is_some_and(Omission::is_excused))
         .into_iter()
         .chain(notes.cloned())
 }

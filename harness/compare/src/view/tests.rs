@@ -1,13 +1,15 @@
 //! Tests of what a reader gets first: the decision, the causes and the grid.
 
+use crate::edits::{EditedFile, EditedFunction};
 use crate::findings::Findings;
 use crate::policy::Policy;
 use crate::verdict::{
-    Explanation, Finding, FindingVerdict, LibraryChange, Objection, Report, Scope, Shift, VerdictEffect,
-    same_program_finding,
+    Change, Explanation, Fact, Finding, FindingVerdict, LibraryChange, Omission, Report, SOURCES_ROW, Scope,
+    Shift, SideDescription, Tier, TierReport, VerdictEffect,
 };
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_run::workloads::PATHS;
+use proptest::prelude::*;
 
 use super::*;
 
@@ -18,31 +20,48 @@ fn finding(row: &str, key: &Key, relative: f64) -> Finding {
     let verdict = if is_loss { FindingVerdict::Regressed } else { FindingVerdict::Improved };
     let shift =
         Shift { relative, lower: relative - 0.01, upper: relative + 0.01, p: 0.0, pairs: 9, detectable: 0.0 };
-    Finding {
-        metric: Some(key.clone()),
-        unit: key.quantity().unit.into(),
-        better,
-        verdict: if relative.abs() < 0.03 { FindingVerdict::Passed } else { verdict },
-        base: Some(1e3),
-        head: Some(1e3 * (1.0 + relative)),
+    let verdict = if relative.abs() < 0.03 { FindingVerdict::Passed } else { verdict };
+    let change = Change {
         shift: Some(shift),
         tolerance: 0.03,
-        ..Finding::about(row, VerdictEffect::Block)
-    }
+        ..Change::of(key).judged(verdict, [1e3, 1e3 * (1.0 + relative)])
+    };
+    Finding::new(row, Fact::Change(change), VerdictEffect::Block)
 }
 
-fn blamed(finding: Finding, function: &str) -> Finding {
+fn blamed(mut finding: Finding, function: &str) -> Finding {
     let causes = vec![format!("+152 ns in {function} (a)")];
-    Finding {
-        explanation: Explanation { function: Some(function.into()), causes, ..Explanation::default() },
-        ..finding
-    }
+    finding.change_mut().unwrap().explanation =
+        Explanation { function: Some(function.into()), causes, ..Explanation::default() };
+    finding
 }
 
 fn report(timings: impl IntoIterator<Item = Finding>) -> Report {
     let mut found = Findings::default();
     found.timings.findings.extend(timings);
-    found.report(Scope::Stored, ["before".into(), "this run".into()], &[], &Policy::shipped().unwrap())
+    report_of(found)
+}
+
+fn report_of(mut found: Findings) -> Report {
+    found.timings.judged = found.iter().filter_map(Finding::change).count();
+    found.report(Scope::Stored, ["before".into(), "this run".into()], &Policy::shipped().unwrap())
+}
+
+/// Returns the report with these functions as edited, on the lines 10, 20 and so on of one file.
+fn with_edits(report: Report, names: &[&str]) -> Report {
+    let function = |(name, line): (&&str, usize)| EditedFunction {
+        name: name.to_string(),
+        lines: Some(10 * line..=10 * line + 5),
+    };
+    let functions = names.iter().zip(1..).map(function).collect();
+    let file = EditedFile {
+        path: "a/src/lib.rs".into(),
+        package: "a".into(),
+        in_package: "src/lib.rs".into(),
+        before: String::new(),
+        functions,
+    };
+    Report { edits: [file].into(), ..report }
 }
 
 fn workload(index: usize, relative: f64) -> Finding {
@@ -61,7 +80,7 @@ fn one_function_behind_many_losses_is_one_cause_on_one_screen() {
     let others =
         ["b", "c", "d"].map(|name| finding(&format!("commit/{name}"), metric::CPU_NS_PER_COMMIT, 0.01));
     let report = Report {
-        command_for_row: Some("cargo bench -- --baseline before --exact".into()),
+        again: Some("cargo bench -- --baseline before --exact commit/a".into()),
         ..report(losses.map(|loss| blamed(loss, "checksum")).chain(others))
     };
     insta::assert_snapshot!(screen(&report));
@@ -80,7 +99,7 @@ fn five_functions_are_five_causes_and_a_value_without_one_joins_none() {
 fn the_same_functions_are_one_cause_in_either_order_and_their_gains_another() {
     let shared = |index, relative, [first, second]: [&str; 2]| {
         let mut one = blamed(workload(index, relative), first);
-        one.explanation.others.push(second.into());
+        one.change_mut().unwrap().explanation.others.push(second.into());
         one
     };
     let values = [shared(0, 0.5, ["a", "b"]), shared(1, 0.4, ["b", "a"]), shared(2, -0.4, ["a", "b"])];
@@ -93,10 +112,10 @@ fn the_same_functions_are_one_cause_in_either_order_and_their_gains_another() {
 fn a_change_of_the_library_is_shown_with_its_function_and_blocks_nothing() {
     let with_library = |is_notable| {
         let mut whole = blamed(finding("idle/a", metric::TOTAL_INSTRUCTIONS, 0.004), "Raft::tick");
-        whole.explanation.library = Some(LibraryChange { relative: 0.02, is_notable });
+        whole.change_mut().unwrap().explanation.library = Some(LibraryChange { relative: 0.02, is_notable });
         let mut found = Findings::default();
         found.instructions.findings.push(whole);
-        screen(&found.report(Scope::Stored, ["a".into(), "b".into()], &[], &Policy::shipped().unwrap()))
+        screen(&report_of(found))
     };
     let text = with_library(true);
     assert!(
@@ -107,9 +126,121 @@ fn a_change_of_the_library_is_shown_with_its_function_and_blocks_nothing() {
 }
 
 #[test]
-fn a_loss_under_a_setting_gets_a_command_with_that_setting() {
-    let text = screen(&report([finding("idle/a/b_flag=1", metric::TOTAL_MESSAGES, 0.5)]));
-    assert!(text.contains("run --scenario idle/a --set 'b_flag=1'"), "{text}");
+fn the_row_to_repeat_is_the_largest_loss_and_has_a_setting_only_if_all_have() {
+    let varied = finding("idle/a/b_flag=1", metric::TOTAL_MESSAGES, 0.9);
+    let usual = [0.1, 0.5].map(|by| finding(&format!("loss{by}/a"), metric::TOTAL_MESSAGES, by));
+    assert_eq!(*report([varied.clone()]).row_to_repeat().unwrap(), "idle/a/b_flag=1");
+    assert_eq!(*report(usual.into_iter().chain([varied])).row_to_repeat().unwrap(), "loss0.5/a");
+}
+
+#[test]
+fn one_edited_function_is_one_cause_wherever_its_cost_lands() {
+    let losses =
+        [blamed(workload(0, 0.5), "Queue::pop"), blamed(workload(1, 0.4), "Disk::sync"), workload(2, 0.3)];
+    let report = with_edits(report(losses), &["Raft::step"]);
+    let [cause] = &causes(&report, false)[..] else { panic!("{:?}", headings(&report)) };
+    assert!(cause.heading.contains("Queue::pop"), "{}", cause.heading);
+    assert_eq!(cause.effects.last().unwrap(), "edited: Raft::step (a/src/lib.rs:10)");
+}
+
+#[test]
+fn two_edited_functions_that_are_blamed_are_two_causes() {
+    let report = with_edits(
+        report([blamed(workload(0, 0.5), "tick"), blamed(workload(1, 0.4), "step")]),
+        &["Raft::step", "Raft::tick"],
+    );
+    let edits: Vec<String> =
+        causes(&report, false).into_iter().map(|mut cause| cause.effects.pop().unwrap()).collect();
+    assert!(
+        edits[0].starts_with("edited: Raft::tick (a/src/lib.rs:20)")
+            && edits[1].starts_with("edited: Raft::step"),
+        "{edits:?}"
+    );
+}
+
+#[test]
+fn if_behaviour_differs_the_count_that_changed_most_leads() {
+    let mut found = Findings::default();
+    let counts =
+        [(metric::TOTAL_MESSAGES, 0.1), (metric::TOTAL_LOG_WRITES, 21.0), (metric::TOTAL_ALLOCATIONS, 42.0)];
+    found.counts.findings.extend(counts.map(|(key, relative)| finding("idle/a", key, relative)));
+    found.timings.findings.push(finding("commit/a", metric::THROUGHPUT_PER_S, -0.3));
+    let report = report_of(found);
+    assert!(headline(&report).line.starts_with("Worse: a is worse in log writes"), "{:?}", headline(&report));
+    let effects = causes(&report, false).remove(0).effects;
+    assert!(effects[0].contains("log writes") && effects[1].contains("commits/s"), "{effects:?}");
+}
+
+#[test]
+fn a_pass_has_no_next_step_and_a_loss_has_a_command_that_works_from_the_top() {
+    let in_folder = |report| Report {
+        folder: Some("./bench".into()),
+        again: Some("gate".into()),
+        advice: vec!["paths".into()],
+        ..report
+    };
+    assert_eq!(next_steps(&in_folder(report([workload(0, 0.0)]))), []);
+    assert_eq!(
+        next_steps(&in_folder(report([workload(0, 0.5)])))[0].paste,
+        Some(Paste::Commands("(cd ./bench && gate)".into()))
+    );
+}
+
+#[test]
+fn an_acceptance_is_folded_in_a_comment() {
+    let comment = markdown(&Report { acceptance: Some("[[slowdown]]".into()), ..report([workload(0, 0.5)]) });
+    let (_, folded) = comment.split_once("<details><summary>Or accept it").unwrap();
+    assert!(folded.split_once("</details>").unwrap().0.contains("[[slowdown]]"), "{comment}");
+}
+
+#[test]
+fn two_protocols_get_both_values_and_their_ratio() {
+    let text = |relative: f64| {
+        let rate = finding("commit/openraft", metric::THROUGHPUT_PER_S, relative);
+        let sides = ["raft-rs", "openraft"].map(SideDescription::named);
+        let report = Report {
+            scope: Scope::Protocols,
+            base: Some(sides[0].clone()),
+            head: sides[1].clone(),
+            ..report([rate])
+        };
+        (screen(&report), report.decision().exit_code)
+    };
+    let (slower, code) = text(-0.325);
+    assert!(
+        slower.starts_with("raft-rs commits 1.48 times as many commands per second as openraft\n"),
+        "{slower}"
+    );
+    assert!(
+        ["1.00k/s", "675/s", "1.48 [1.46, 1.50]"].iter().all(|part| slower.contains(part)) && code == 3,
+        "{slower}"
+    );
+    assert!(
+        ["Blocked", "worse", "loss", "base", "head"].iter().all(|word| !slower.contains(word)),
+        "{slower}"
+    );
+    assert!(text(1.0).0.starts_with("openraft commits 2.00 times as many"));
+    assert!(text(0.01).0.starts_with("Neither raft-rs nor openraft is shown to commit more"));
+}
+
+#[test]
+fn a_proof_says_whether_it_has_shown_less_time() {
+    let proof = |tier, key| {
+        let tiers = vec![TierReport {
+            judged: 1,
+            findings: vec![finding("idle/a", key, -0.2)],
+            ..TierReport::new(tier)
+        }];
+        headline(&Report { scope: Scope::Proof, tiers, ..report([]) }).line
+    };
+    assert!(
+        proof(Tier::Exact, metric::TOTAL_ALLOCATIONS)
+            .starts_with("Proven: a is better in allocations of idle (-20 %) but in no timing,")
+    );
+    assert!(
+        proof(Tier::Paired, metric::TOTAL_CPU_NS)
+            .starts_with("Proven: a is better in CPU time of idle (-20 %), with no loss")
+    );
 }
 
 #[test]
@@ -119,8 +250,7 @@ fn equal_signatures_say_nothing_about_the_cpu() {
         .counts
         .findings
         .extend([metric::TOTAL_SIGNATURES, metric::TOTAL_MESSAGES].map(|key| finding("idle/a", key, 0.0)));
-    let text =
-        screen(&found.report(Scope::Stored, ["a".into(), "b".into()], &[], &Policy::shipped().unwrap()));
+    let text = screen(&report_of(found));
     assert!(text.contains("network") && !text.contains("CPU"), "{text}");
 }
 
@@ -147,23 +277,23 @@ fn the_grid_fits_a_hundred_columns_if_every_cost_has_changed() {
 
 #[test]
 fn the_decision_says_whether_the_change_is_blocked_and_why() {
-    let of_row = |verdict| Finding { verdict, ..Finding::about("snapshot/b", VerdictEffect::Block) };
+    let of_row = |fact| Finding::new("snapshot/b", fact, VerdictEffect::Block);
     let warning = Finding { effect: VerdictEffect::Warn, ..finding("idle/a", metric::HELD_HEAP_BYTES, 0.06) };
-    let open = Finding { verdict: FindingVerdict::Inconclusive, ..workload(1, 0.04) };
-    let with_gap =
-        Report { obstacles: vec![(Objection::Gap, "a row is new".into())], ..report([workload(0, 0.0)]) };
+    let mut open = workload(1, 0.04);
+    open.change_mut().unwrap().verdict = FindingVerdict::Inconclusive;
     let reports = [
         report([workload(0, 0.0)]),
         report([workload(0, 0.0), open.clone()]),
-        report([open]),
+        report([]),
         report([workload(0, -0.2)]),
         report([warning, finding("idle/a", metric::TOTAL_ALLOCATIONS, -0.48)]),
-        report([workload(0, 0.2), of_row(FindingVerdict::Missing)]),
-        report([workload(0, 0.2), of_row(FindingVerdict::Unsafe)]),
-        report([workload(0, 0.0), same_program_finding("why".into())]),
-        with_gap,
+        report([workload(0, 0.2), of_row(Fact::Failure)]),
+        report([workload(0, 0.2), of_row(Fact::Violation(None))]),
+        report([workload(0, 0.0), Finding::omitted(SOURCES_ROW, Omission::SameProgram, "why")]),
+        report([workload(0, 0.2), of_row(Fact::Omitted(Omission::Error))]),
+        report([workload(0, 0.2)]),
     ];
-    insta::assert_snapshot!(reports.map(|report| decision(&report).line).join("\n"), @r"
+    insta::assert_snapshot!(reports.map(|report| headline(&report).line).join("\n"), @r"
     Passed: no change was found in 1 value
     Passed: no change was found in 2 values, but a loss is not ruled out in 1
     No verdict: nothing could be judged
@@ -171,22 +301,45 @@ fn the_decision_says_whether_the_change_is_blocked_and_why() {
     Passed with a warning: a is worse in held heap (+6.0 %), and a is better in allocations (-48 %)
     Blocked: a is worse in CPU time (+20 %), and snapshot/b fails
     Blocked: b violates a guarantee, and a is worse in CPU time (+20 %)
-    No verdict: the changed sources gave the base's program
-    No verdict: a row is new
+    Passed: the changed sources gave the base's program
+    No verdict: snapshot/b could not be judged, and a is worse in CPU time (+20 %)
+    Worse: a is worse in CPU time (+20 %)
     ");
 }
 
 #[test]
 fn a_count_has_its_unit_and_the_digits_that_tell_the_sides_apart() {
     let sides = |head| {
-        let count = Finding {
-            base: Some(25_191_211.0),
-            head: Some(head),
-            shift: None,
-            ..finding("idle/a", metric::HELD_HEAP_BYTES, 0.1)
-        };
-        Value { tier: crate::verdict::Tier::Exact, finding: &count }.sides_text()
+        let change =
+            Change::of(metric::HELD_HEAP_BYTES).judged(FindingVerdict::Regressed, [25_191_211.0, head]);
+        let count = Finding::new("idle/a", Fact::Change(change), VerdictEffect::Block);
+        Value { tier: Tier::Exact, finding: &count }.sides_text()
     };
     assert_eq!(sides(26_730_982.0), ["25.2 MB", "26.7 MB"]);
     assert_eq!(sides(25_191_212.0), ["25191211 bytes", "25191212 bytes"]);
+}
+
+#[test]
+fn a_summary_gives_each_cause_once() {
+    insta::assert_snapshot!(screen(&samples::everything()));
+}
+
+#[test]
+fn a_change_is_told_with_all_that_led_to_the_verdict() {
+    let shown = full_text(&samples::everything());
+    assert!(shown.lines().all(|line| line.chars().count() <= 100), "{shown}");
+    insta::assert_snapshot!(shown);
+}
+
+#[test]
+fn a_pass_is_short() {
+    insta::assert_snapshot!(full_text(&samples::pass()));
+}
+
+proptest! {
+    #[test]
+    fn no_text_moves_the_cursor(report in samples::any_report()) {
+        let shown = full_text(&report) + &screen(&report);
+        prop_assert!(!shown.chars().any(|c| c.is_control() && c != '\n'), "{shown:?}");
+    }
 }

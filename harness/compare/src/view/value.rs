@@ -2,14 +2,12 @@
 
 use std::cmp::Ordering;
 
-use crate::verdict::{
-    Finding, FindingVerdict, Objection, Report, Tier, Topic, VerdictEffect, size_of_change, worsening_of,
-};
+use crate::verdict::{Change, Fact, Finding, FindingVerdict, Objection, Report, Tier, VerdictEffect};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_run::workloads::FAILOVER;
 use consensus_bench_table::quantity::{self, NOTHING};
 
-use super::words::{cost_name, place_of, rank_of, sanitize, verdict_name};
+use super::words::{Column, cost_name, place_of, rank_of, sanitize, verdict_name};
 use crate::rows::Verdict;
 
 /// A pause that grew by more, as where there was none before, is shown without a percentage.
@@ -25,16 +23,13 @@ pub struct Value<'a> {
 }
 
 /// Returns all findings of a report.
-pub fn values(report: &Report) -> impl Iterator<Item = Value<'_>> {
-    report
-        .tiers
-        .iter()
-        .flat_map(|tier| tier.findings.iter().map(|finding| Value { tier: tier.tier, finding }))
+pub fn values(report: &Report) -> impl Iterator<Item = Value<'_>> + Clone {
+    report.findings_by_tier().map(|(tier, finding)| Value { tier, finding })
 }
 
 /// Returns a finding's verdict as the JSON of a comparison has it.
 pub fn verdict_of(finding: &Finding) -> Verdict {
-    match finding.verdict {
+    match finding.verdict() {
         FindingVerdict::Regressed => Verdict::Worse,
         FindingVerdict::Improved => Verdict::Better,
         FindingVerdict::Passed => Verdict::Same,
@@ -52,7 +47,7 @@ impl<'a> Value<'a> {
     /// Returns the metric by whose cost the value is named and ranked. The mean response time of `failover` is an outage.
     pub(super) fn cost_key(&self) -> Option<&'a Key> {
         let is_outage = self.finding.row.benchmark() == FAILOVER && self.finding.is_on(metric::WAIT_NS_MEAN);
-        if is_outage { Some(metric::UNAVAILABILITY_NS) } else { self.finding.metric.as_ref() }
+        if is_outage { Some(metric::UNAVAILABILITY_NS) } else { self.finding.metric() }
     }
 
     /// Returns the word for the cost, which is empty for a whole row.
@@ -60,9 +55,19 @@ impl<'a> Value<'a> {
         self.cost_key().map(|key| sanitize(&cost_name(key))).unwrap_or_default()
     }
 
+    /// Returns the place of the cost in the order in which users care about costs.
+    pub(super) fn rank(&self) -> Option<usize> {
+        self.cost_key().map(rank_of)
+    }
+
+    /// Returns the part of its row that the metric belongs to.
+    pub(super) fn part(&self) -> Option<String> {
+        place_of(self.finding.metric()?)
+    }
+
     /// Returns the row, with the part of it that the metric belongs to.
     pub fn place(&self) -> String {
-        let part = self.finding.metric.as_ref().and_then(place_of).map(|part| format!(" ({part})"));
+        let part = self.part().map(|part| format!(" ({part})"));
         sanitize(&format!("{}{}", self.finding.row, part.unwrap_or_default()))
     }
 
@@ -73,11 +78,26 @@ impl<'a> Value<'a> {
 
     /// Returns whether the value compares a cost of two sides, and is no failure, absence, threshold or difference from a record.
     pub fn is_cost(&self) -> bool {
-        let Finding { metric, verdict, topic, .. } = self.finding;
-        *topic == Topic::Benchmark
-            && !matches!(self.tier, Tier::Safety | Tier::Targets)
-            && !matches!(verdict, FindingVerdict::Missing | FindingVerdict::Unsafe)
-            && (metric.is_some() || *verdict == FindingVerdict::Passed)
+        match &self.finding.fact {
+            Fact::Change(change) => self.tier != Tier::Targets && change.verdict != FindingVerdict::Missing,
+            fact => *fact == Fact::SameCounts,
+        }
+    }
+
+    /// Returns whether the value is a confirmed loss or gain.
+    pub(super) fn is_change(&self) -> bool {
+        self.is_cost() && (self.finding.is_loss() || self.finding.is_gain())
+    }
+
+    /// Returns whether the value counts what the protocol does, such as its messages or flushes.
+    pub(super) fn is_behaviour(&self) -> bool {
+        let column = self.finding.metric().map(Column::of);
+        self.tier == Tier::Exact && matches!(column, Some(Column::Network | Column::Log | Column::Cpu))
+    }
+
+    /// Returns the values of base and head, as far as they were measured.
+    pub fn sides(&self) -> [Option<f64>; 2] {
+        self.finding.change().map_or([None; 2], |change| [change.base, change.head])
     }
 
     /// Returns what the finding has against the change, unless it is merely inconclusive.
@@ -97,35 +117,33 @@ impl<'a> Value<'a> {
 
     /// Returns whether a value shows no loss and rules none out. Many do in a change of behaviour, so a summary only counts them.
     pub(super) fn is_unclear(&self) -> bool {
-        let finding = self.finding;
-        let is_tolerated =
-            finding.head.is_some() && worsening_of(finding).is_some_and(|by| by <= finding.tolerance);
-        finding.verdict == FindingVerdict::Inconclusive && (finding.shift.is_some() || is_tolerated)
+        let Some(change) = self.finding.change() else { return false };
+        let is_tolerated = self.finding.worsening().is_some_and(|by| by <= change.tolerance);
+        change.verdict == FindingVerdict::Inconclusive && (change.shift.is_some() || is_tolerated)
     }
 
     /// Returns the relative change, or `None` without values or from zero.
     pub fn change(&self) -> Option<f64> {
-        let Finding { base, head, shift, .. } = *self.finding;
-        let counted = base.zip(head).map(|(base, head)| if base == head { 0.0 } else { head / base - 1.0 });
-        shift.map(|shift| shift.relative).or(counted).filter(|change| change.is_finite())
+        self.finding.change()?.relative().filter(|change| change.is_finite())
     }
 
     /// Returns whether both sides have the same count, or are the same program.
     pub(crate) fn is_equal(&self) -> bool {
-        self.finding.verdict == FindingVerdict::Passed
-            && self.finding.base == self.finding.head
-            && (self.is_count() || self.finding.shift.is_none())
+        self.finding.verdict() == FindingVerdict::Passed
+            && self.sides()[0] == self.sides()[1]
+            && (self.is_count() || self.finding.shift().is_none())
     }
 
     /// Returns the values of base and head with their unit. Where pairs were measured, the head's value is the base's, scaled by
     /// their change, because the median of the head's own blocks is not used and may have moved differently.
     pub fn sides_text(&self) -> [String; 2] {
-        let Finding { base, head, shift, unit, metric, .. } = self.finding;
+        let Some(Change { base, head, shift, unit, metric, .. }) = self.finding.change() else {
+            return [NOTHING; 2].map(String::from);
+        };
         let head = base.zip(*shift).map(|(base, shift)| base * (1.0 + shift.relative)).or(*head);
         // A side without a pause is stored as 1 ns, so that the change is finite.
         let base = base.map(|base| if self.is_new_pause() && base <= 1.0 { 0.0 } else { base });
-        let rounded =
-            |value: Option<f64>| Some(without_zeros(metric.as_ref()?.quantity().text(value?, unit)));
+        let rounded = |value: Option<f64>| Some(without_zeros(metric.quantity().text(value?, unit)));
         // Counts are compared for equality, so rounding must not make them look equal.
         let needs_digits =
             self.is_count() && shift.is_none() && base != head && rounded(base) == rounded(head);
@@ -143,7 +161,7 @@ impl<'a> Value<'a> {
 
     /// Returns the change as a percentage, or with its unit if the base had next to none of the cost.
     pub fn change_text(&self) -> String {
-        let Finding { base, head, unit, .. } = self.finding;
+        let Some(Change { base, head, unit, .. }) = self.finding.change() else { return NOTHING.into() };
         match (self.change().filter(|_| !self.is_new_pause()), base.zip(*head)) {
             (Some(change), _) => quantity::change(change),
             (None, Some((base, head))) => {
@@ -155,19 +173,19 @@ impl<'a> Value<'a> {
 
     /// Returns the 95 % interval of the change, if it has any width.
     pub fn interval_text(&self) -> Option<String> {
-        let shift = self.finding.shift.filter(|_| !self.is_new_pause())?;
+        let shift = self.finding.shift().filter(|_| !self.is_new_pause())?;
         let [lower, upper] = [shift.lower, shift.upper].map(quantity::change);
         (lower != upper).then(|| format!("[{lower}, {upper}]"))
     }
 
     /// Returns the change of the library's own part as a percentage, if it is known.
     pub fn library_text(&self) -> Option<String> {
-        self.finding.explanation.library.map(|library| quantity::change(library.relative))
+        self.finding.explanation()?.library.map(|library| quantity::change(library.relative))
     }
 
     /// Returns the tolerance as a percentage.
     pub fn tolerance_text(&self) -> String {
-        format!("{} %", (self.finding.tolerance * 1e4).round() / 1e2)
+        format!("{} %", (self.finding.change().map_or(0.0, |change| change.tolerance) * 1e4).round() / 1e2)
     }
 
     /// Returns the verdict in one word, and whether it only warns.
@@ -178,7 +196,12 @@ impl<'a> Value<'a> {
 
     /// Returns the finding's words and its owner, or an empty text if it has neither.
     pub fn remark(&self) -> String {
-        let owner = self.finding.owner.iter().map(|owner| format!("owner: {owner}"));
+        let owner = self
+            .finding
+            .change()
+            .into_iter()
+            .flat_map(|change| &change.owner)
+            .map(|owner| format!("owner: {owner}"));
         sanitize(&self.finding.details().into_iter().chain(owner).collect::<Vec<_>>().join("; "))
     }
 
@@ -186,14 +209,14 @@ impl<'a> Value<'a> {
     pub fn numbers(&self) -> Option<String> {
         let [base, head] = self.sides_text();
         if self.tier == Tier::Targets {
-            return self.finding.head.map(|_| head);
+            return self.sides()[1].map(|_| head);
         }
         let change =
             Some(self.change_text()).filter(|change| change != NOTHING).map(|change| format!(", {change}"));
         let interval = self.interval_text().map(|interval| format!(" {interval}"));
         let library = self.library_text().map(|change| format!(" (library {change})"));
         let details: String = [change, interval, library].into_iter().flatten().collect();
-        self.finding.base.or(self.finding.head).map(|_| format!("{base} → {head}{details}"))
+        self.sides().into_iter().flatten().next().map(|_| format!("{base} → {head}{details}"))
     }
 
     /// Describes the value in one line: its row, its cost and its numbers.
@@ -213,18 +236,29 @@ impl<'a> Value<'a> {
         use FindingVerdict::*;
         const ORDER: [FindingVerdict; 9] =
             [Unsafe, Regressed, Missing, Changed, Declared, Improved, New, Inconclusive, Passed];
-        (!self.is_blocking(), ORDER.iter().position(|verdict| *verdict == self.finding.verdict))
+        (!self.is_blocking(), ORDER.iter().position(|verdict| *verdict == self.finding.verdict()))
     }
 
     /// Orders values by their severity, and then by the size of the change.
     pub fn by_size(&self, other: &Value<'_>) -> Ordering {
-        let by_size = size_of_change(other.finding).total_cmp(&size_of_change(self.finding));
+        let by_size = other.finding.size().total_cmp(&self.finding.size());
         self.severity().cmp(&other.severity()).then(by_size)
     }
 
     /// Orders values by their severity, then by how much users care about their costs, and then by the size of the change.
     pub(crate) fn by_importance(&self, other: &Value<'_>) -> Ordering {
-        let key = |value: &Value<'_>| (value.severity(), value.cost_key().map(rank_of));
+        let key = |value: &Value<'_>| (value.severity(), value.rank());
         key(self).cmp(&key(other)).then(self.by_size(other))
+    }
+}
+
+/// Sorts values by their importance. If a count of the behaviour is among the gravest, the one that changed most leads,
+/// because the other costs follow from it.
+pub(super) fn sort_by_importance(values: &mut [Value<'_>]) {
+    values.sort_by(Value::by_importance);
+    let counts = (0..values.len())
+        .filter(|&place| values[place].is_behaviour() && values[place].severity() == values[0].severity());
+    if let Some(largest) = counts.min_by(|&a, &b| values[a].by_size(&values[b])) {
+        values[..=largest].rotate_right(1);
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::benchmark::LOOPS;
 use crate::verdict::{
-    Finding, FindingVerdict, Harm, Objection, Report, SideDescription, Tier, TierReport, TierStatus,
+    Fact, Finding, FindingVerdict, Harm, Omission, Report, SideDescription, Tier, TierReport, TierStatus,
 };
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key, Kind, Part, Variant};
@@ -23,6 +23,7 @@ pub(super) enum Column {
     Pause,
     Outage,
     Memory,
+    Allocations,
     Network,
     Log,
     Other,
@@ -60,10 +61,10 @@ const COSTS: [(&Key, &str, Column); 38] = [
     (metric::TOTAL_SIGNATURE_CHECKS, "", Column::Cpu),
     (metric::VERIFICATIONS_PER_COMMIT, "signature checks/commit", Column::Cpu),
     (metric::MACS_PER_COMMIT, "MACs/commit", Column::Cpu),
-    (metric::TOTAL_ALLOCATIONS, "", Column::Memory),
-    (metric::ALLOCATIONS_PER_COMMIT, "", Column::Memory),
-    (metric::ALLOCATIONS_PER_READ, "allocations/read", Column::Memory),
-    (metric::ALLOCATED_BYTES_PER_COMMIT, "allocated bytes/commit", Column::Memory),
+    (metric::TOTAL_ALLOCATIONS, "", Column::Allocations),
+    (metric::ALLOCATIONS_PER_COMMIT, "", Column::Allocations),
+    (metric::ALLOCATIONS_PER_READ, "allocations/read", Column::Allocations),
+    (metric::ALLOCATED_BYTES_PER_COMMIT, "allocated bytes/commit", Column::Allocations),
     (metric::TOTAL_LOG_WRITES, "", Column::Log),
     (metric::TOTAL_LOGGED_BYTES, "", Column::Log),
     (metric::CATCH_UP_NS_MEAN, "", Column::Outage),
@@ -79,6 +80,7 @@ impl Column {
             Column::Pause => "pause",
             Column::Outage => "outage",
             Column::Memory => "memory",
+            Column::Allocations => "allocations",
             Column::Network => "network",
             Column::Log => "log",
             Column::Other => "other",
@@ -136,15 +138,15 @@ pub(crate) fn place_of(key: &Key) -> Option<String> {
 
 /// Returns the word for a finding's verdict.
 pub(crate) fn verdict_name(finding: &Finding) -> &'static str {
-    match (finding.verdict, finding.harm()) {
+    match (finding.verdict(), finding.harm()) {
         (_, Some(Harm::Crash)) => "crash",
         (_, Some(Harm::Stall)) => "stall",
         (FindingVerdict::Unsafe, _) => "violation",
-        _ if Objection::of_finding(finding) == Some(Objection::Failure) => "failure",
+        (FindingVerdict::Missing, _) if finding.fact == Fact::Failure => "failure",
         (FindingVerdict::Regressed, _) => "worse",
         (FindingVerdict::Improved, _) => "better",
         (FindingVerdict::Passed, _) => "ok",
-        (FindingVerdict::Inconclusive, _) if finding.metric.is_none() => "not judged",
+        (FindingVerdict::Inconclusive, _) if finding.change().is_none() => "not judged",
         (verdict, _) => verdict.name(),
     }
 }
@@ -196,8 +198,8 @@ pub fn describe_machine(report: &Report) -> String {
 pub fn tier_cells(tier: &TierReport) -> [String; 4] {
     let (status, seconds) = match tier.status {
         TierStatus::Ran => ("ran", Some(tier.seconds)),
-        TierStatus::NotRun { .. } => ("not run", None),
-        TierStatus::Failed { .. } => ("failed", Some(tier.seconds)),
+        TierStatus::Omitted(omission, _) if omission <= Omission::Required => ("not run", None),
+        TierStatus::Omitted(..) => ("failed", Some(tier.seconds)),
     };
     let seconds = seconds.map_or(NOTHING.into(), |seconds| format!("{seconds:.1}"));
     [format!("{} {}", tier.tier.number(), tier.tier), status.into(), tier.judged.to_string(), seconds]
@@ -210,11 +212,11 @@ pub const TIER_HEADS: [&str; 4] = ["tier", "outcome", "judged", "seconds"];
 pub fn not_run_reason(tier: &TierReport) -> Option<String> {
     Some(sanitize(&match &tier.status {
         TierStatus::Ran => return None,
-        TierStatus::NotRun { reason, forbidden: true } => {
+        TierStatus::Omitted(Omission::Required, reason) => {
             format!("not run, which the policy forbids: {reason}")
         }
-        TierStatus::NotRun { reason, .. } => format!("not run: {reason}"),
-        TierStatus::Failed { reason, .. } => format!("failed: {reason}"),
+        TierStatus::Omitted(omission, reason) if omission.is_excused() => format!("not run: {reason}"),
+        TierStatus::Omitted(_, reason) => format!("failed: {reason}"),
     }))
 }
 
@@ -222,10 +224,11 @@ pub fn not_run_reason(tier: &TierReport) -> Option<String> {
 /// leaves out the tiers that the policy lets skip.
 pub fn tiers_left_out(report: &Report, only_objections: bool) -> impl Iterator<Item = String> {
     let is_told = move |tier: &TierReport| match &tier.status {
-        TierStatus::Failed { reason, .. } => {
+        TierStatus::Omitted(omission, _) if omission.is_excused() => only_objections,
+        TierStatus::Omitted(_, reason) => {
             tier.findings.iter().any(|finding| finding.reason.as_ref() == Some(reason))
         }
-        status => only_objections && Objection::of_status(status).is_none(),
+        TierStatus::Ran => true,
     };
     let tiers = report.tiers.iter().filter(move |tier| !is_told(tier));
     tiers.filter_map(|tier| Some(format!("{}: {}", tier.tier, not_run_reason(tier)?)))

@@ -121,6 +121,9 @@ pub struct Costs {
     /// Whether the program has no counting allocator, and therefore no counts of the heap.
     #[serde(default)]
     pub lacks_allocator: bool,
+    /// Whether threads of the library outlive the workload.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starts_threads: bool,
 }
 
 impl Workload {
@@ -350,5 +353,12 @@ fn costs_of(spent: Spent, times: Times, job: &Job) -> Costs {
         times.detection_ns,
     ];
     let counts = COUNTS.iter().zip(values).filter_map(|(key, value)| Some((key.to_string(), value? as f64)));
-    Costs { cpu_ns, whole_ns: cpu_ns, commits, counts: counts.collect(), lacks_allocator }
+    Costs {
+        cpu_ns,
+        whole_ns: cpu_ns,
+        commits,
+        counts: counts.collect(),
+        lacks_allocator,
+        starts_threads: false,
+    }
 }

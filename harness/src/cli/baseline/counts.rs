@@ -3,8 +3,7 @@
 
 use std::path::Path;
 
-use consensus_bench_compare::verdict::FindingVerdict;
-use consensus_bench_compare::verdict::split_row;
+use consensus_bench_compare::verdict::{Fact, split_row};
 use consensus_bench_data::exact_values::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::results::Outcome;
@@ -136,8 +135,8 @@ fn report_uncounted(counted: &Counts, refused: &Refusals) -> u8 {
         }
     }
     // The gate blocks a workload that has counts and fails, so a failure needs no exit code here.
-    for (one, (verdict, reason)) in counted.workloads.iter().filter_map(|one| Some((one, one.failure()?))) {
-        if verdict == FindingVerdict::Unsafe {
+    for (one, (fact, reason)) in counted.workloads.iter().filter_map(|one| Some((one, one.failure()?))) {
+        if matches!(fact, Fact::Violation(_)) {
             print_violations(&one.row(), &[reason]);
             code = EXIT_UNSAFE;
         } else {

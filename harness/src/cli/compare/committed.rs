@@ -4,14 +4,14 @@ use consensus_bench_compare::committed::{ReferenceSource, UnitAndDirection, judg
 use consensus_bench_compare::policy::{Policy, workspace_policy};
 use consensus_bench_compare::rows::{ExactChange, ExactComparison, compare_rows_exact, other_settings};
 use consensus_bench_compare::verdict::{
-    Objection, Report, Scope, SideDescription, Tier, TierReport, VerdictEffect, empty_report, worsening_of,
+    Drift, Fact, Finding, Omission, Report, Scope, SideDescription, Tier, TierReport, VerdictEffect,
 };
-use consensus_bench_compare::view::format::OutputFormat;
 use consensus_bench_compare::view::screen;
 use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::exact_values::row_of;
 use consensus_bench_data::results::{Better, RowOfRun, ScenarioResult};
 use consensus_bench_data::scenario::{Scenarios, Work};
+use consensus_bench_gate::command::output::OutputFormat;
 use consensus_bench_gate::count_named;
 use consensus_bench_process::output::note;
 use consensus_bench_run::job::Limits;
@@ -42,12 +42,12 @@ impl Compare {
         let policy = workspace_policy(store, None)?.0;
         let report = Report {
             demands: self.judging.demands(self.fail_on_regression),
-            ..report_of(&comparison, &recorded, &policy)
+            ..report_of(&comparison, &recorded, self.fail_on_regression, &policy)
         };
         let printed = match self.judging.format {
             OutputFormat::Json => Some(serde_json::to_string_pretty(&comparison)?),
             OutputFormat::Text => Some(format!("{}\n\n{comparison}", screen(&report))),
-            OutputFormat::Markdown | OutputFormat::Junit => None,
+            _ => None,
         };
         let code = self.judging.show(&report, printed);
         if comparison.compared == 0 && !comparison.rows_new.is_empty() {
@@ -60,7 +60,7 @@ impl Compare {
 }
 
 /// Judges the differences as the gate does, except that a count which is not worse only warns.
-fn report_of(comparison: &ExactComparison, recorded: &NamedRuns, policy: &Policy) -> Report {
+fn report_of(comparison: &ExactComparison, recorded: &NamedRuns, needs_all: bool, policy: &Policy) -> Report {
     let side = |value: fn(&ExactChange) -> f64| -> ExactValues {
         comparison
             .changed
@@ -82,25 +82,26 @@ fn report_of(comparison: &ExactComparison, recorded: &NamedRuns, policy: &Policy
         known,
         policy,
     );
-    for finding in findings
-        .iter_mut()
-        .filter(|finding| finding.better == Better::Neither || worsening_of(finding) < Some(0.0))
-    {
+    for finding in findings.iter_mut().filter(|finding| {
+        finding.change().is_some_and(|change| change.better == Better::Neither)
+            || finding.worsening() < Some(0.0)
+    }) {
         finding.effect = VerdictEffect::Warn;
     }
-    let is_whole =
-        comparison.refused.is_empty() && comparison.rows_new.is_empty() && comparison.gone.is_empty();
-    let obstacle = match comparison.compared {
-        0 => Some((Objection::NoBaseline, "no count could be compared".into())),
-        _ => (!is_whole).then(|| (Objection::Gap, "not all counts could be compared".into())),
+    let new = if needs_all { Omission::UnusableBase } else { Omission::New };
+    findings.extend(
+        comparison.refused.iter().map(|row| Finding::omitted(&row.name, Omission::UnusableBase, &row.reason)),
+    );
+    findings.extend(
+        comparison.rows_new.iter().map(|row| Finding::omitted(row, new, "its counts are not committed")),
+    );
+    let gone = |name: &String| {
+        Finding::new(name, Fact::Outdated(Drift::Row), VerdictEffect::Block)
+            .because("this count no longer exists")
     };
-    let tier = TierReport { judged: comparison.compared, findings, ..empty_report(Tier::Exact) };
-    let head = SideDescription { name: recorded.name.clone(), commit: None };
-    Report {
-        scope: Scope::Stored,
-        obstacles: obstacle.into_iter().collect(),
-        ..Report::new(None, head, vec![tier])
-    }
+    findings.extend(comparison.gone.iter().map(gone));
+    let tier = TierReport { judged: comparison.compared, findings, ..TierReport::new(Tier::Exact) };
+    Report::new(Scope::Stored, None, SideDescription::named(&recorded.name), vec![tier])
 }
 
 /// Describes how a row's conditions differ from those of its committed counts, or returns `None` if they match. Counts

@@ -16,16 +16,14 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use self::removed::Removed;
-use self::slowdown::{Slowdown, entry_for, is_slowdown};
+use self::slowdown::{Slowdown, entry_for, is_slowdown, quoted};
 use consensus_bench_compare::policy::PolicyError;
 use consensus_bench_compare::verdict::{
-    Entry, Excuse, Finding, FindingVerdict, Tier, TierReport, TierStatus, Topic, VerdictEffect, worsening_of,
+    Excuse, Fact, Finding, Omission, Tier, TierReport, TierStatus, VerdictEffect,
 };
 
 /// The path of the file within a workspace.
 pub(crate) const FILE: &str = "ci/accepted.toml";
-/// The most violations for which an entry is printed.
-const MAX_PRINTED_FINDINGS: usize = 3;
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -41,14 +39,19 @@ struct Tables {
     removed: Vec<Spanned<Removed>>,
 }
 
-/// An accepted violation. It applies until it is removed from the file.
-#[derive(Deserialize, JsonSchema)]
+/// Accepted violations: those of some kinds, or that of one schedule.
+#[derive(Deserialize, JsonSchema, PartialEq)]
 #[serde(deny_unknown_fields)]
 struct KnownFinding {
     protocol: String,
+    /// The kinds that are accepted under every schedule. Once the base has the entry, its own failures say what is known.
+    #[serde(default)]
+    kinds: Vec<String>,
     /// The last part of the finding's row: a seed, or the name of a committed schedule.
+    #[serde(default)]
     schedule: String,
-    /// The violation as the report gives it.
+    /// The violation of that schedule, as the report gives it.
+    #[serde(default)]
     violation: String,
     reason: String,
 }
@@ -59,6 +62,8 @@ pub(crate) struct Acceptances {
     slowdowns: Vec<(usize, Slowdown)>,
     findings: Vec<(usize, KnownFinding)>,
     removals: Vec<(usize, Removed)>,
+    /// The lines of the accepted kinds that the base has too.
+    inherited: Vec<usize>,
     /// Notes on the entries that are no longer in force.
     pub(crate) notes: Vec<String>,
 }
@@ -84,7 +89,8 @@ impl Acceptances {
     fn parse(text: &str, of_base: &str, protocols: &[&str]) -> Result<Acceptances, String> {
         let tables: Tables = text::parse(text)?;
         let mut spent = BTreeMap::<_, usize>::new();
-        for earlier in toml::from_str::<Tables>(of_base).unwrap_or_default().slowdown {
+        let before = toml::from_str::<Tables>(of_base).unwrap_or_default();
+        for earlier in before.slowdown {
             *spent.entry(earlier.get_ref().grant()).or_default() += 1;
         }
         let lines = text::Lines::of(text);
@@ -122,6 +128,16 @@ impl Acceptances {
             let line = line_of(table.span().start);
             let one = table.into_inner();
             check(line, &one.protocol, &one.reason)?;
+            if one.kinds.is_empty() == (one.schedule.is_empty() || one.violation.is_empty()) {
+                return Err(format!("line {line}: give either `kinds`, or both `schedule` and `violation`"));
+            }
+            let is_inherited = before
+                .finding
+                .iter()
+                .any(|old| (&old.get_ref().protocol, &old.get_ref().kinds) == (&one.protocol, &one.kinds));
+            if is_inherited && !one.kinds.is_empty() {
+                accepted.inherited.push(line);
+            }
             accepted.findings.push((line, one));
         }
         for table in tables.removed {
@@ -141,6 +157,12 @@ impl Acceptances {
         Ok(accepted)
     }
 
+    /// Drops the accepted kinds that the base has too, for a gate that compares the failures of both sides. They would otherwise
+    /// hide that more seeds fail.
+    pub(crate) fn leave_kinds_to_base(&mut self) {
+        self.findings.retain(|(line, _)| !self.inherited.contains(line));
+    }
+
     /// Returns the protocols whose removal is accepted.
     pub(crate) fn removed_protocols(&self) -> impl Iterator<Item = &String> {
         self.removals.iter().filter(|(_, one)| one.benchmark.is_none()).map(|(_, one)| &one.protocol)
@@ -148,9 +170,15 @@ impl Acceptances {
 
     /// Returns the line and the reason of the acceptance that excuses a finding.
     pub(crate) fn excuse_for(&self, tier: Tier, finding: &Finding) -> Option<(usize, &str)> {
-        match (tier, finding.verdict) {
-            (Tier::Safety, FindingVerdict::Unsafe) => {
-                let known = self.findings.iter().find(|(_, known)| known.matches(finding));
+        match (tier, &finding.fact) {
+            _ if finding.excuse.is_some() => None,
+            (Tier::Safety, Fact::Violation(_)) => {
+                let own = self.findings.iter().filter(|(_, known)| known.protocol == finding.row.protocol());
+                let is_accepted = |kind: &String| own.clone().any(|(_, known)| known.kinds.contains(kind));
+                let has_all_kinds = kinds_of(finding).iter().all(is_accepted);
+                let known = own
+                    .clone()
+                    .find(|(_, known)| known.matches(finding) && (known.kinds.is_empty() || has_all_kinds));
                 known.map(|(line, known)| (*line, known.reason.as_str()))
             }
             _ if is_slowdown(tier, finding) => {
@@ -171,85 +199,50 @@ impl Acceptances {
             self.first_unmatched_line(report, is_judged).filter(|_| report.status == TierStatus::Ran);
         for finding in &mut report.findings {
             let Some((line, reason)) = self.excuse_for(report.tier, finding) else { continue };
-            finding.excuse_with(Excuse::Accepted { file: FILE, line, reason: reason.into() });
+            *finding = finding.clone().excused(Excuse::Accepted { file: FILE, line, reason: reason.into() });
         }
         if let Some(line) = unmatched {
             let reason =
                 format!("{FILE}, line {line}: this acceptance matches nothing; correct it or remove it");
-            report.status = TierStatus::Failed { reason, of_baseline: false };
+            report.status = TierStatus::Omitted(Omission::Error, reason);
         }
     }
 
     /// Returns notes on the entries that nearly match a finding that blocks, and the entries that would accept such
     /// findings. `protocols` are all protocols of the suite.
-    pub(crate) fn advice(&self, tiers: &[TierReport], protocols: &[&str]) -> (Vec<String>, Option<Entry>) {
+    pub(crate) fn advice(&self, tiers: &[TierReport], protocols: &[&str]) -> (Vec<String>, Option<String>) {
         let findings = tiers.iter().flat_map(|tier| tier.findings.iter().map(|found| (tier.tier, found)));
-        let gone = findings
-            .clone()
-            .filter(|(_, found)| found.effect == VerdictEffect::Block && found.topic == Topic::Removal);
-        let removals: BTreeSet<String> =
-            gone.map(|(_, found)| removed::entry_for(found, protocols)).collect();
-        let blocking = findings.filter(|(_, found)| {
-            found.effect == VerdictEffect::Block && protocols.contains(&found.row.protocol())
-        });
-        let violations = blocking
-            .clone()
-            .filter(|(tier, found)| (*tier, found.verdict) == (Tier::Safety, FindingVerdict::Unsafe));
+        let blocking = findings.clone().filter(|(_, found)| found.effect == VerdictEffect::Block);
+        let gone = blocking.clone().filter(|(_, found)| found.fact == Fact::Removal);
+        let mut entries = Vec::from_iter(
+            gone.map(|(_, found)| removed::entry_for(found, protocols)).collect::<BTreeSet<_>>(),
+        );
         let mut near = BTreeMap::new();
-        let mut entries: Vec<String> = removals.into_iter().collect();
-        let quoted = |text: &str| toml::Value::from(printable(text)).to_string();
-        // Entries for some of many failing schedules would not let the change pass.
-        let are_few = violations.clone().count() <= MAX_PRINTED_FINDINGS;
-        let mut has_seed = false;
-        for (_, found) in violations.filter(|_| are_few) {
-            let protocol = found.row.protocol();
-            let schedule = found.row.detail().unwrap_or_default();
-            has_seed |= schedule.contains("seed=");
-            let is_unused = |line: &usize| {
-                let mut excuses =
-                    tiers.iter().flat_map(|tier| &tier.findings).flat_map(|other| &other.excuse);
-                !excuses.any(|excuse| matches!(excuse, Excuse::Accepted { line: used, .. } if used == line))
-            };
+        let is_unused = |line: &usize| {
+            !findings.clone().any(|(_, other)| matches!(other.excuse, Some(Excuse::Accepted { line: used, .. }) if used == *line))
+        };
+        for protocol in protocols {
+            let own = blocking.clone().filter(|(_, found)| found.row.protocol() == *protocol);
+            let violations: Vec<&Finding> =
+                own.clone().map(|(_, found)| found).filter(|found| found.schedule().is_some()).collect();
             for (line, known) in
-                self.findings.iter().filter(|(line, known)| known.protocol == protocol && is_unused(line))
+                self.findings.iter().filter(|(line, known)| known.protocol == *protocol && is_unused(line))
             {
-                let key = (known.schedule == schedule)
-                    .then_some("violation")
-                    .or(known.has_violation_of(found).then_some("schedule"));
-                near.extend(
-                    key.map(|key| (*line, format!("its `{key}` differs from that of {}", found.row))),
-                );
+                near.extend(violations.iter().find_map(|found| Some((*line, known.describe_miss(found)?))));
             }
-            let [protocol, schedule, violation] = [protocol, schedule, violation_of(found)].map(quoted);
-            entries.push(format!("[[finding]]\nprotocol = {protocol}\nschedule = {schedule}\nviolation = {violation}\nreason = \"\""));
-        }
-        let mut slower = BTreeMap::<&str, Vec<(Tier, &Finding)>>::new();
-        for (tier, found) in blocking.filter(|(tier, found)| is_slowdown(*tier, found)) {
-            for (line, one) in self.slowdowns.iter().filter(|(_, one)| one.protocol == found.row.protocol()) {
-                near.insert(*line, one.describe_miss(tier, found));
+            entries.extend(entry_for_kinds(protocol, &violations));
+            let slower: Vec<_> = own.filter(|(tier, found)| is_slowdown(*tier, found)).collect();
+            for (line, one) in self.slowdowns.iter().filter(|(_, one)| one.protocol == *protocol) {
+                near.extend(slower.first().map(|(tier, found)| (*line, one.describe_miss(*tier, found))));
             }
-            slower.entry(found.row.protocol()).or_default().push((tier, found));
+            if !slower.is_empty() {
+                let all: Vec<_> =
+                    findings.clone().filter(|(_, found)| found.row.protocol() == *protocol).collect();
+                entries.push(entry_for(protocol, &all));
+            }
         }
-        for (protocol, mut found) in slower {
-            // A timing that is worse by about its tolerance may block in the next run.
-            let timings =
-                tiers.iter().filter(|tier| tier.tier == Tier::Paired).flat_map(|tier| &tier.findings);
-            let undecided = timings.filter(|one| {
-                let is_worse = worsening_of(one) > Some(0.0)
-                    && one.shift.is_some_and(|shift| shift.lower * shift.upper > 0.0);
-                one.verdict == FindingVerdict::Inconclusive && one.row.protocol() == protocol && is_worse
-            });
-            found.extend(undecided.map(|one| (Tier::Paired, one)));
-            entries.push(entry_for(protocol, &found));
-        }
-        // A protocol's seeds stop at its first violation that is not accepted.
-        let rest = if has_seed { " and go on to the later seeds, which may fail too" } else { "" };
-        let to_paste = (!entries.is_empty()).then(|| Entry {
-            purpose: format!("to accept this{rest}, add to {FILE}, and give the reason"),
-            text: entries.join("\n\n"),
-        });
         let near = near.into_iter().map(|(line, why)| format!("{FILE}, line {line} nearly matches: {why}"));
-        (near.collect(), to_paste)
+        (near.collect(), (!entries.is_empty()).then(|| entries.join("\n\n")))
     }
 
     fn first_unmatched_line(&self, report: &TierReport, is_judged: impl Fn(&str) -> bool) -> Option<usize> {
@@ -277,7 +270,20 @@ impl Acceptances {
 
 impl KnownFinding {
     fn matches(&self, finding: &Finding) -> bool {
-        finding.row == format!("safety/{}/{}", self.protocol, self.schedule) && self.has_violation_of(finding)
+        let is_of_schedule =
+            finding.row.detail().as_ref() == Some(&self.schedule) && self.has_violation_of(finding);
+        finding.row.protocol() == self.protocol
+            && (is_of_schedule || kinds_of(finding).iter().any(|kind| self.kinds.contains(kind)))
+    }
+
+    /// Describes how the entry of one schedule nearly matches a finding, if it does.
+    fn describe_miss(&self, finding: &Finding) -> Option<String> {
+        let key = match finding.row.detail().as_ref() == Some(&self.schedule) {
+            true => "violation",
+            false if self.has_violation_of(finding) => "schedule",
+            false => return None,
+        };
+        Some(format!("its `{key}` differs from that of {}", finding.row))
     }
 
     /// Returns whether the violations are equal except for white space and the tier's name, which reports add.
@@ -289,6 +295,21 @@ impl KnownFinding {
     }
 }
 
+fn kinds_of(finding: &Finding) -> &[String] {
+    finding.schedule().map_or(&[], |schedule| &schedule.kinds)
+}
+
+/// Returns the entry that accepts each kind of these violations once, or `None` if they have no kinds.
+fn entry_for_kinds(protocol: &str, violations: &[&Finding]) -> Option<String> {
+    let kinds: BTreeSet<String> =
+        violations.iter().flat_map(|found| kinds_of(found)).map(|kind| quoted(kind)).collect();
+    let kinds = Some(Vec::from_iter(kinds).join(", ")).filter(|kinds| !kinds.is_empty())?;
+    Some(format!(
+        "[[finding]]\nprotocol = {}\nkinds = [{kinds}]\nreason = \"a bug that is not fixed yet\"",
+        quoted(protocol)
+    ))
+}
+
 /// Returns the violation of a finding as an acceptance quotes it.
 pub(crate) fn violation_of(finding: &Finding) -> &str {
     finding.reason.as_deref().unwrap_or_default()
@@ -296,16 +317,17 @@ pub(crate) fn violation_of(finding: &Finding) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_compare::verdict::{Change, FailingSchedule, FindingVerdict};
     use consensus_bench_data::metric::Key;
     use consensus_bench_data::results::Better;
 
     use super::*;
-    use crate::tiers::empty_report;
-    use consensus_bench_compare::verdict::{GateVerdict, gate_verdict};
+
+    use consensus_bench_compare::verdict::Objection;
 
     const SLOWER: &str = "\n[[slowdown]]\nprotocol = 'a'\nmetrics = ['instructions_per_commit']\nup_to_percent = 10\nreason = 'checksums'\n";
 
-    fn verdict(text: &str, of_base: &str, changes: &[(&str, &str, f64)]) -> GateVerdict {
+    fn verdict(text: &str, of_base: &str, changes: &[(&str, &str, f64)]) -> Option<Objection> {
         judged(text, of_base, changes).0
     }
 
@@ -314,23 +336,20 @@ mod tests {
         text: &str,
         of_base: &str,
         changes: &[(&str, &str, f64)],
-    ) -> (GateVerdict, (Vec<String>, Option<Entry>)) {
-        let finding = |&(protocol, metric, head): &(&str, &str, f64)| Finding {
-            metric: Some(Key::parse(&format!("{metric}_per_commit"))),
-            better: Better::Lower,
-            verdict: FindingVerdict::Regressed,
-            base: Some(100.0),
-            head: Some(head),
-            ..Finding::about(&format!("instructions/{protocol}"), VerdictEffect::Block)
+    ) -> (Option<Objection>, (Vec<String>, Option<String>)) {
+        let finding = |&(protocol, metric, head): &(&str, &str, f64)| {
+            let change = Change::of(&Key::parse(&format!("{metric}_per_commit")))
+                .judged(FindingVerdict::Regressed, [100.0, head]);
+            Finding::new(format!("instructions/{protocol}"), Fact::Change(change), VerdictEffect::Block)
         };
         let mut report = TierReport {
             findings: changes.iter().map(finding).collect(),
-            ..empty_report(Tier::Instructions)
+            ..TierReport::new(Tier::Instructions)
         };
         let accepted = Acceptances::parse(text, of_base, &["a", "b"]).unwrap();
         accepted.apply(&mut report, |_| true);
         let tiers = [report];
-        (gate_verdict(&tiers), accepted.advice(&tiers, &["a", "b"]))
+        (Objection::of_tiers(&tiers).first().copied(), accepted.advice(&tiers, &["a", "b"]))
     }
 
     #[test]
@@ -342,82 +361,136 @@ mod tests {
             "line 2 nearly matches: it accepts 10 %, but instructions_per_commit got worse by 21.0 %"
         ));
         let advice = judged("", "", &changes).1;
-        let pasted = advice.1.unwrap().text.replace("\"\"", "'checksums'");
-        assert_eq!(judged(&pasted, "", &changes), (GateVerdict::Pass, (Vec::new(), None)));
+        let pasted = advice.1.unwrap();
+        assert_eq!(judged(&pasted, "", &changes), (None, (Vec::new(), None)));
+    }
+
+    fn counts(changes: &[(&str, &str, f64, Option<f64>)]) -> TierReport {
+        let finding = |&(row, metric, base, head): &(&str, &str, f64, Option<f64>)| {
+            let verdict = head.map_or(FindingVerdict::Missing, |_| FindingVerdict::Regressed);
+            let change = Change {
+                verdict,
+                better: Better::Lower,
+                base: Some(base),
+                head,
+                ..Change::of(&Key::parse(metric))
+            };
+            Finding::new(row, Fact::Change(change), VerdictEffect::Block)
+        };
+        TierReport { findings: changes.iter().map(finding).collect(), ..TierReport::new(Tier::Exact) }
+    }
+
+    fn passes(text: &str, mut report: TierReport) -> bool {
+        Acceptances::parse(text, "", &["a"]).unwrap().apply(&mut report, |_| false);
+        Objection::of_tiers(&[report]).is_empty()
     }
 
     #[test]
-    fn the_printed_entry_covers_each_finding_up_to_its_own_size_and_nothing_else() {
-        let report = |changes: &[(&str, &str, f64, Option<f64>)]| {
-            let finding = |&(row, metric, base, head): &(&str, &str, f64, Option<f64>)| Finding {
-                metric: Some(Key::parse(metric)),
-                better: Better::Lower,
-                verdict: head.map_or(FindingVerdict::Missing, |_| FindingVerdict::Regressed),
-                base: Some(base),
-                head,
-                ..Finding::about(row, VerdictEffect::Block)
-            };
-            TierReport { findings: changes.iter().map(finding).collect(), ..empty_report(Tier::Exact) }
-        };
+    fn the_printed_entry_has_four_lines_and_covers_each_metric_up_to_its_largest_loss() {
         let found = [
             ("idle/a", "total_messages", 100.0, Some(278.0)),
             ("idle/a", "total_flushes", 0.0, Some(40.0)),
-            ("loss/a", "total_messages", 100.0, Some(105.0)),
+            ("loss/a", "total_flushes", 1e4, Some(1.05e4)),
             ("my \"own\"/a:lease/seed=2", "held_heap_bytes", 100.0, None),
+            ("cost/a", "lan_replicas_3_clients_1_messages_per_commit", 100.0, Some(110.0)),
         ];
-        let advice = Acceptances::default().advice(&[report(&found)], &["a"]);
-        let pasted = advice.1.unwrap().text.replace("reason = \"\"", "reason = 'a fix'");
-        assert!(
-            pasted.contains("up_to.idle = { total_flushes = \"50\", total_messages = \"179 %\" }"),
-            "{pasted}"
-        );
-        let accepted = Acceptances::parse(&pasted, "", &["a"]).unwrap();
-        let verdict = |changes| {
-            let mut report = report(changes);
-            accepted.apply(&mut report, |_| true);
-            gate_verdict(&[report])
-        };
-        assert_eq!(verdict(&found), GateVerdict::Pass);
+        let pasted = Acceptances::default().advice(&[counts(&found)], &["a"]).1.unwrap();
+        let limits = r#"{ counts = "11 %", held_heap_bytes = "gone", total_flushes = "6 % or 50", total_messages = "179 %" }"#;
+        assert!(pasted.lines().count() == 4 && pasted.ends_with(limits), "{pasted}");
+        assert!(passes(&pasted, counts(&found)));
         let others = [
-            ("loss/a", "total_messages", 100.0, Some(110.0)),
-            ("loss/a", "total_flushes", 100.0, Some(103.0)),
+            ("loss/a", "total_messages", 100.0, Some(290.0)),
+            ("loss/a", "total_flushes", 100.0, Some(110.0)),
             ("idle/a", "total_flushes", 0.0, Some(51.0)),
-            ("restart/a", "total_messages", 100.0, Some(103.0)),
+            ("idle/a", "total_messages", 100.0, None),
+            ("idle/a", "total_allocations", 100.0, Some(112.0)),
+            ("idle/b", "total_messages", 100.0, Some(103.0)),
         ];
         for other in others.chunks(1) {
-            assert_eq!(verdict(other), GateVerdict::Regression, "{other:?}");
+            assert!(!passes(&pasted, counts(other)), "{other:?}");
         }
         let error = Acceptances::parse(&pasted.replace("179 %", "inf %"), "", &["a"]).err().unwrap();
-        assert!(error.contains("up_to.idle.total_messages"), "{error}");
+        assert!(error.contains("up_to.*.total_messages"), "{error}");
     }
 
     #[test]
-    fn the_printed_entry_of_a_seed_says_that_later_seeds_may_fail() {
-        let purpose = |row| {
-            let finding =
-                Finding { verdict: FindingVerdict::Unsafe, ..Finding::about(row, VerdictEffect::Block) };
-            let tiers = [TierReport { findings: vec![finding], ..empty_report(Tier::Safety) }];
-            Acceptances::default().advice(&tiers, &["a"]).1.unwrap().purpose
+    fn a_limit_of_one_benchmark_covers_no_other() {
+        let entry = "[[slowdown]]\nprotocol = 'a'\nreason = 'why'\nup_to.idle = { total_messages = '9 %', total_flushes = '50' }";
+        assert!(passes(
+            entry,
+            counts(&[
+                ("idle/a", "total_messages", 100.0, Some(105.0)),
+                ("idle/a", "total_flushes", 9.0, Some(40.0))
+            ])
+        ));
+        assert!(!passes(entry, counts(&[("loss/a", "total_messages", 100.0, Some(105.0))])));
+    }
+
+    #[test]
+    fn the_printed_entry_has_room_for_the_timings_that_the_loss_has_made_needless() {
+        let timings = |findings| TierReport { findings, ..TierReport::new(Tier::Paired) };
+        let loss = counts(&[("idle/a", "total_messages", 100.0, Some(130.0))]);
+        let settled = timings(vec![Finding::omitted("others/a", Omission::Settled, "why")]);
+        let pasted = Acceptances::default().advice(&[loss, settled], &["a"]).1.unwrap();
+        let slower =
+            |head| timings(counts(&[("over_tcp/a", "cpu_ns_per_commit", 100.0, Some(head))]).findings);
+        assert!(passes(&pasted, slower(150.0)) && !passes(&pasted, slower(170.0)), "{pasted}");
+    }
+
+    fn violations(kinds_of_seeds: &[&[&str]]) -> TierReport {
+        let finding = |(seed, kinds): (usize, &&[&str])| {
+            let schedule = FailingSchedule {
+                kinds: kinds.iter().map(ToString::to_string).collect(),
+                ..FailingSchedule::default()
+            };
+            Finding::new(
+                format!("safety/a/seed={seed}"),
+                Fact::Violation(Some(schedule)),
+                VerdictEffect::Block,
+            )
         };
-        assert!(purpose("safety/a/wide_seed=7").contains("the later seeds, which may fail too"));
-        assert!(purpose("safety/a/split.schedule").starts_with("to accept this, add to"));
+        TierReport {
+            findings: kinds_of_seeds.iter().enumerate().map(finding).collect(),
+            ..TierReport::new(Tier::Safety)
+        }
+    }
+
+    #[test]
+    fn the_printed_entry_accepts_each_kind_of_failure_once_and_no_other_kind() {
+        let found = || violations(&[&["agreement"][..], &["liveness"]].repeat(500));
+        let pasted = Acceptances::default().advice(&[found()], &["a"]).1.unwrap();
+        assert!(pasted.lines().count() == 4 && passes(&pasted, found()), "{pasted}");
+        assert!(
+            !passes(&pasted, violations(&[&["durability"]]))
+                && !passes(&pasted, violations(&[&["agreement", "durability"]]))
+        );
+    }
+
+    #[test]
+    fn accepted_kinds_give_way_to_the_failures_of_a_base_that_has_them() {
+        let entry = "[[finding]]\nprotocol = 'a'\nkinds = ['agreement']\nreason = 'why'";
+        let excuses = |of_base: &str| {
+            let mut accepted = Acceptances::parse(entry, of_base, &["a"]).unwrap();
+            accepted.leave_kinds_to_base();
+            accepted.excuse_for(Tier::Safety, &violations(&[&["agreement"]]).findings[0]).is_some()
+        };
+        assert!(excuses("") && !excuses(entry));
     }
 
     #[test]
     fn the_printed_entry_accepts_what_is_gone_and_no_failure() {
-        let judged = |text: &str, row: &str, topic| {
-            let about = Finding::about(row, VerdictEffect::Block);
-            let finding = Finding { verdict: FindingVerdict::Missing, topic, ..about };
-            let mut tiers = [TierReport { findings: vec![finding], ..empty_report(Tier::Exact) }];
+        let judged = |text: &str, row: &str, fact| {
+            let finding = Finding::new(row, fact, VerdictEffect::Block);
+            let mut tiers = [TierReport { findings: vec![finding], ..TierReport::new(Tier::Exact) }];
             let accepted = Acceptances::parse(text, "", &["a"]).unwrap();
             accepted.apply(&mut tiers[0], |_| true);
-            (gate_verdict(&tiers), accepted.advice(&tiers, &["a"]).1)
+            (Objection::of_tiers(&tiers).first().copied(), accepted.advice(&tiers, &["a"]).1)
         };
         for row in ["paths/old", "snapshot/a"] {
-            let entry = judged("", row, Topic::Removal).1.unwrap().text.replace("\"\"", "'why'");
-            assert_eq!(judged(&entry, row, Topic::Removal), (GateVerdict::Pass, None));
-            assert_eq!(judged(&entry, row, Topic::Benchmark).0, GateVerdict::BaselineMissing);
-            assert_eq!(judged(&entry, "idle/a", Topic::Removal).0, GateVerdict::BaselineMissing);
+            let entry = judged("", row, Fact::Removal).1.unwrap();
+            assert_eq!(judged(&entry, row, Fact::Removal), (None, None));
+            assert_eq!(judged(&entry, row, Fact::Failure).0, Some(Objection::Failure));
+            assert_eq!(judged(&entry, "idle/a", Fact::Removal).0, Some(Objection::Absence));
         }
         let error =
             Acceptances::parse("[[removed]]\nprotocol = 'a'\nreason = 'why'", "", &["a"]).err().unwrap();
@@ -427,27 +500,23 @@ mod tests {
     #[test]
     fn an_entry_that_an_earlier_release_printed_is_read() {
         let printed = SLOWER.replace("['", "['counts', '").replace("10", "inf");
-        assert_eq!(verdict(&printed, "", &[("a", "instructions", 300.0)]), GateVerdict::Pass);
+        assert_eq!(verdict(&printed, "", &[("a", "instructions", 300.0)]), None);
     }
 
     #[test]
     fn a_slowdown_excuses_only_its_protocol_metric_size_and_change() {
         let accepted = ("a", "instructions", 109.0);
-        assert_eq!(verdict(SLOWER, "", &[accepted]), GateVerdict::Pass);
+        assert_eq!(verdict(SLOWER, "", &[accepted]), None);
         for other in [("b", "instructions", 105.0), ("a", "allocations", 105.0), ("a", "instructions", 111.0)]
         {
-            assert_eq!(verdict(SLOWER, "", &[accepted, other]), GateVerdict::Regression, "{other:?}");
+            assert_eq!(verdict(SLOWER, "", &[accepted, other]), Some(Objection::Loss), "{other:?}");
         }
-        assert_eq!(verdict(SLOWER, SLOWER, &[accepted]), GateVerdict::Regression, "the base has it");
+        assert_eq!(verdict(SLOWER, SLOWER, &[accepted]), Some(Objection::Loss), "the base has it");
         let reworded = SLOWER.replace("checksums", "Checksums.");
-        assert_eq!(
-            verdict(&reworded, SLOWER, &[accepted]),
-            GateVerdict::Regression,
-            "only its reason is new"
-        );
-        assert_eq!(verdict(&SLOWER.repeat(2), SLOWER, &[accepted]), GateVerdict::Pass, "a second entry");
-        assert_eq!(verdict(SLOWER, SLOWER, &[]), GateVerdict::Pass);
-        assert_eq!(verdict(SLOWER, "", &[]), GateVerdict::ToolFailure, "it matches nothing");
+        assert_eq!(verdict(&reworded, SLOWER, &[accepted]), Some(Objection::Loss), "only its reason is new");
+        assert_eq!(verdict(&SLOWER.repeat(2), SLOWER, &[accepted]), None, "a second entry");
+        assert_eq!(verdict(SLOWER, SLOWER, &[]), None);
+        assert_eq!(verdict(SLOWER, "", &[]), Some(Objection::Unfinished), "it matches nothing");
     }
 
     #[test]

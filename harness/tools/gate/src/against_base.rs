@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use consensus_bench_compare::benchmark::{Benchmark, CountedRows};
-use consensus_bench_compare::findings::{describe_unsupported, removal_finding, row_finding};
+use consensus_bench_compare::findings::{describe_unsupported, row_finding};
 use consensus_bench_compare::pairing::{Pairing, harnesses_differ};
-use consensus_bench_compare::sides::ComparisonError;
 use consensus_bench_data::exact_values::row_of;
 use consensus_bench_data::results::{Outcome, ScenarioResult, reason_not_to_compare};
 use consensus_bench_run::suite::Suite;
@@ -18,11 +17,10 @@ use crate::error::GateError;
 use crate::listings::Listings;
 use crate::record::{is_row_of, judge_counts};
 use crate::sides::BuiltPrograms;
-use crate::tiers::{Gate, as_known, empty_report};
+use crate::tiers::Gate;
 use consensus_bench_compare::policy::PATHS_NAME;
 use consensus_bench_compare::verdict::{
-    Finding, FindingVerdict, PROTOCOL_IS_GONE, Tier, TierReport, VerdictEffect, add_part, split_row,
-    without_passed,
+    Excuse, Fact, Finding, Omission, PROTOCOL_IS_GONE, Tier, TierReport, VerdictEffect, split_row,
 };
 
 /// The programs whose counts are compared.
@@ -48,32 +46,19 @@ impl Gate<'_> {
         progress: &impl Fn(&str),
     ) -> Result<(TierReport, bool), GateError> {
         let policy = &self.options.policy;
-        let mut report = empty_report(Tier::Exact);
+        let mut report = TierReport::new(Tier::Exact);
         if workloads.is_empty() {
             return Ok((report, true));
         }
         self.record_names_of_workloads(workloads);
         let head = programs.head.as_ref().unwrap_or(&programs.base).clone();
         let built = BuiltPrograms { base: programs.base.clone(), head };
-        let listings = match Listings::of(&built) {
-            Ok(listings) => listings,
-            Err(error) => {
-                let reason = error.to_string();
-                report.findings.push(row_finding(
-                    Tier::Exact,
-                    PATHS_NAME,
-                    FindingVerdict::Inconclusive,
-                    &reason,
-                    policy,
-                ));
-                return Ok((report, false));
-            }
-        };
+        let listings = Listings::of(&built)?;
         let row_of_all = |protocol: &str| format!("{PATHS_NAME}/{protocol}");
         let removed = listings.removed().filter(|name| self.is_selected(name));
-        report.findings.extend(
-            removed.map(|name| removal_finding(Tier::Exact, &row_of_all(name), PROTOCOL_IS_GONE, policy)),
-        );
+        report.findings.extend(removed.map(|name| {
+            row_finding(Tier::Exact, &row_of_all(name), Fact::Removal, PROTOCOL_IS_GONE, policy)
+        }));
         report.judged += report.findings.len();
         let mut pairings = Vec::new();
         for protocol in suite.all() {
@@ -86,20 +71,16 @@ impl Gate<'_> {
                 None => report.findings.push(row_finding(
                     Tier::Exact,
                     &row_of_all(&protocol.name),
-                    FindingVerdict::New,
+                    Fact::Omitted(Omission::New),
                     "the base has no such protocol",
                     policy,
                 )),
             }
         }
         let mut found = self.compare(&mut pairings, &self.options_of(Tier::Exact), progress);
-        let has_workloads = !found.lacks_workloads || found.counts.judged > 0;
-        for (_, failure) in found.failures.into_iter().filter(|(_, failure)| !failure.is_unsupported()) {
-            if let ComparisonError::Base(_, reason) = failure {
-                return Err(GateError::BaseCounts(reason));
-            }
-        }
-        add_part(&mut report, without_passed(found.counts));
+        let has_workloads =
+            found.counts.judged > 0 || found.iter().all(|one| one.omission() != Some(Omission::OldBase));
+        report.include(found.counts.without_passed());
         report.findings.retain(|found| found.effect != VerdictEffect::Ignore);
         for (protocol, reason) in suite.all().iter().filter_map(|one| Some((one, reason_not_simulated(one)?)))
         {
@@ -139,15 +120,16 @@ impl Gate<'_> {
         let is_counted =
             |name: &str| self.is_reached(name) || head.rows.iter().any(|row| row.protocol == name);
         let reference = base.values().only(|row| split_row(row).1.is_some_and(is_counted));
-        let is_known =
-            |found: &Finding| found.verdict == FindingVerdict::Unsafe && violations.contains(&*found.row);
-        let (_, differences) = judge_counts(&head, &reference, false, None, policy);
+        let is_known = |found: &Finding| found.harm().is_some() && violations.contains(&*found.row);
+        let has_failed_before =
+            |row: &str| base.rows.iter().any(|one| row_of(one) == row && one.outcome != Outcome::Completed);
+        let (_, differences) = judge_counts(&head, &reference, false, None, has_failed_before, policy);
         let findings = differences
             .into_iter()
-            .filter(|found| found.metric.is_none())
-            .map(|found| if is_known(&found) { as_known(found) } else { found })
+            .filter(|found| found.change().is_none())
+            .map(|found| if is_known(&found) { found.excused(Excuse::Known) } else { found })
             .collect();
-        let mut report = TierReport { findings, notes: head.not_simulated(), ..empty_report(Tier::Exact) };
+        let mut report = TierReport { findings, notes: head.not_simulated(), ..TierReport::new(Tier::Exact) };
         let has_other_harness =
             programs.head.as_ref().is_some_and(|head| harnesses_differ([&programs.base, head]));
         let is_complete = |row: &&ScenarioResult| reason_not_to_compare(row).is_none();
@@ -161,9 +143,8 @@ impl Gate<'_> {
             }))
         };
         let mut pairings: Vec<Pairing> = head.rows.iter().filter(is_complete).filter_map(pairing).collect();
-        add_part(
-            &mut report,
-            without_passed(self.compare(&mut pairings, &self.options_of(Tier::Exact), progress).counts),
+        report.include(
+            self.compare(&mut pairings, &self.options_of(Tier::Exact), progress).counts.without_passed(),
         );
         Ok(report)
     }

@@ -40,10 +40,11 @@ pub(crate) enum Comparison {
     /// The change is not to blame.
     Known {
         head: Failures,
-        /// The base's failures, or `None` if the change adds the protocol.
-        base: Option<Failures>,
+        base: Failures,
     },
     New(Blame),
+    /// The change adds the protocol, so no failure of it is known.
+    NoBase,
 }
 
 impl Base<'_, '_> {
@@ -87,10 +88,10 @@ impl Base<'_, '_> {
         shown: &mut BTreeSet<Kind>,
         progress: &impl Fn(&str),
     ) -> Result<Comparison, String> {
-        let program = self.program(protocol, progress)?;
+        let Some(program) = self.program(protocol, progress)? else { return Ok(Comparison::NoBase) };
         let places = Places::of(&self.sides.commits, &self.sides.top_of_base());
         let head = batch.failures(of_head, &places, HEAD);
-        let Some(program) = program else { return Ok(Comparison::Known { head, base: None }) };
+
         let failures_of = |batch: Batch| {
             let progress = |what: &str| progress(&format!("base: {what}"));
             let request = |asked| batch.request(Command::new(&program), asked);
@@ -118,10 +119,10 @@ impl Base<'_, '_> {
             shown.extend(failures_of(group)?.seeds.into_keys());
             searched += group.count;
         }
-        Ok(Comparison::Known { head, base: Some(base) })
+        Ok(Comparison::Known { head, base })
     }
 
-    /// Returns whether the base violates all the same guarantees under the schedule in a file, or lacks the protocol.
+    /// Returns whether the base violates all the same guarantees under the schedule in a file.
     pub(crate) fn fails_too(
         &mut self,
         path: &Path,
@@ -133,7 +134,7 @@ impl Base<'_, '_> {
         struct Replayed {
             violations: Vec<Violation>,
         }
-        let Some(program) = self.program(protocol, progress)? else { return Ok(true) };
+        let Some(program) = self.program(protocol, progress)? else { return Ok(false) };
         let home =
             Temporary::folder().map_err(|source| io_error("folder for findings", source).to_string())?;
         let mut command = Command::new(&program);

@@ -17,7 +17,7 @@ use crate::known::Failures;
 use crate::panic_places::Places;
 use crate::schedule_files::{explain_finding, violation_finding};
 use consensus_bench_compare::policy::{SafetyPolicy, Shard};
-use consensus_bench_compare::verdict::{Finding, FindingVerdict, VerdictEffect};
+use consensus_bench_compare::verdict::{Fact, Finding, Omission, VerdictEffect};
 
 /// Sweeps shrink nothing. Only a protocol's first finding is shrunk, later, when it is explained.
 const SHRINK_BUDGET: usize = 0;
@@ -266,8 +266,8 @@ impl Batch {
         let open = |&seed: &u64| {
             let (row, command) = self.row_and_command(protocol, seed);
             let reason =
-                Some(format!("no verdict: {}; `cargo consensus-bench {command}`", Survey::why_undecided()));
-            Finding { verdict: FindingVerdict::Inconclusive, reason, ..Finding::about(&row, effect) }
+                format!("no verdict: {}; `cargo consensus-bench {command}`", Survey::why_undecided());
+            Finding::new(row, Fact::Omitted(Omission::Error), effect).because(reason)
         };
         broken.chain(explored.undecided.iter().map(open)).collect()
     }

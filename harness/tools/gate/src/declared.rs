@@ -10,11 +10,10 @@ use toml::Value;
 
 use crate::commits::Commits;
 use crate::options::GateOptions;
-use crate::tiers::not_run;
+
 use consensus_bench_compare::policy::{Policy, with_tolerance_of_row};
 use consensus_bench_compare::verdict::{
-    Excuse, Finding, FindingVerdict, Objection, Tier, TierReport, TierStatus, Topic, VerdictEffect,
-    worsening_of,
+    Excuse, Fact, Finding, FindingVerdict, Objection, Omission, Tier, TierReport, TierStatus, VerdictEffect,
 };
 
 /// The most edits of one file that are listed.
@@ -34,17 +33,20 @@ pub(crate) fn excuse(mut report: TierReport, strict: &Policy, own: &Policy) -> T
     for finding in report.findings.iter_mut().filter(|_| strict != own) {
         let blocks = finding.effect == VerdictEffect::Block && Objection::of_finding(finding).is_some();
         if let Some(edit) = blocks.then(|| excusing_edit(tier, finding, own)).flatten() {
-            finding.excuse_with(Excuse::Policy(edit));
+            *finding = finding
+                .clone()
+                .excused(Excuse::Declared(format!("it passes only because the change's policy {edit}")));
         }
     }
     match &report.status {
-        TierStatus::Failed { reason, .. } | TierStatus::NotRun { reason, forbidden: true }
-            if !own.runs(tier) =>
-        {
+        TierStatus::Omitted(omission, reason) if !omission.is_excused() && !own.runs(tier) => {
             let reason = format!(
                 "the change's policy ignores this whole tier, and under the base's it fails: {reason}"
             );
-            TierReport { findings: report.findings, ..not_run(tier, reason, false) }
+            TierReport {
+                findings: report.findings,
+                ..TierReport::new(tier).omitted(Omission::TurnedOff, reason)
+            }
         }
         _ => report,
     }
@@ -53,28 +55,28 @@ pub(crate) fn excuse(mut report: TierReport, strict: &Policy, own: &Policy) -> T
 /// Describes how a policy lets a finding pass, or returns `None` if it does not.
 fn excusing_edit(tier: Tier, finding: &Finding, own: &Policy) -> Option<String> {
     let ruling = own.ruling(tier, &finding.row, finding.metric_name());
-    let is_of_safety = tier == Tier::Safety || finding.verdict == FindingVerdict::Unsafe;
+    let is_of_safety = tier == Tier::Safety || finding.harm().is_some();
     if (if is_of_safety { own.safety.effect } else { ruling.effect }) != VerdictEffect::Block {
         return Some("does not block it".into());
     }
+    let change = finding.change()?;
     if tier == Tier::Targets {
-        let value = finding.head?;
+        let value = change.head?;
         let is_met = ruling.at_most.is_none_or(|most| value <= most)
             && ruling.at_least.is_none_or(|least| value >= least);
-        return (is_met && finding.verdict == FindingVerdict::Regressed)
-            .then(|| "has a looser target".into());
+        return (is_met && change.verdict == FindingVerdict::Regressed).then(|| "has a looser target".into());
     }
     let timed = BlockQuantity::LIFE_QUANTITIES
         .into_iter()
         .find(|one| finding.is_on(one.metric) && tier == Tier::Paired);
-    let tolerance = match finding.verdict {
+    let tolerance = match change.verdict {
         FindingVerdict::Changed => {
-            own.record_rule(tier, &finding.row, finding.metric_name(), finding.better).tolerance
+            own.record_rule(tier, &finding.row, finding.metric_name(), change.better).tolerance
         }
         _ => timed.map_or(ruling.tolerance, |one| with_tolerance_of_row(one, own, &finding.row).tolerance),
     };
-    let [before, now] = [finding.tolerance, tolerance].map(|share| (share * 1e6).round() / 1e4);
-    (tolerance > finding.tolerance && worsening_of(finding)?.abs() <= tolerance)
+    let [before, now] = [change.tolerance, tolerance].map(|share| (share * 1e6).round() / 1e4);
+    (tolerance > change.tolerance && finding.worsening()?.abs() <= tolerance)
         .then(|| format!("raises the tolerance from {before} % to {now} %"))
 }
 
@@ -86,12 +88,9 @@ pub(crate) fn edits(commits: &Commits, options: &GateOptions) -> Vec<Finding> {
     let mut declare = |kind: &str, edits: Vec<String>| {
         let more = edits.len().checked_sub(MAX_LISTED_EDITS + 1).map(|more| format!("and {} more", more + 1));
         let listed = edits.into_iter().take(MAX_LISTED_EDITS).chain(more).collect::<Vec<_>>().join(", ");
-        findings.extend((!listed.is_empty()).then(|| Finding {
-            topic: Topic::Sources,
-            verdict: FindingVerdict::Declared,
-            reason: Some(format!("{listed}: the reviewer decides")),
-            ..Finding::about(&format!("edited/{kind}"), VerdictEffect::Warn)
-        }));
+        let finding = Finding::new(format!("edited/{kind}"), Fact::Edit, VerdictEffect::Warn);
+        findings
+            .extend((!listed.is_empty()).then(|| finding.because(format!("{listed}: the reviewer decides"))));
     };
     if let Some(before) = &base.policy {
         let [before, now] = [before, &options.policy].map(|policy| Value::try_from(policy).ok());
@@ -152,11 +151,10 @@ fn differences(key: &str, before: Option<&Value>, now: Option<&Value>) -> Vec<St
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_compare::verdict::Change;
     use consensus_bench_data::metric::Key;
-    use consensus_bench_data::results::Better;
 
     use super::*;
-    use crate::tiers::empty_report;
 
     fn policy(text: &str) -> Policy {
         Policy::parse("policy.toml".as_ref(), text).unwrap()
@@ -170,16 +168,13 @@ mod tests {
             let strict = own.stricter_with(&policy(""));
             assert!(strict.runs(tier));
             let ruling = strict.ruling(tier, row, metric);
-            let finding = Finding {
-                metric: Some(Key::parse(metric)),
-                better: Better::Lower,
-                verdict: FindingVerdict::Regressed,
-                base: Some(100.0),
-                head: Some(head),
-                tolerance: ruling.tolerance,
-                ..Finding::about(row, ruling.effect)
-            };
-            excuse(TierReport { findings: vec![finding], ..empty_report(tier) }, &strict, &own)
+            let change = Change::of(&Key::parse(metric)).judged(FindingVerdict::Regressed, [100.0, head]);
+            let finding = Finding::new(
+                row,
+                Fact::Change(Change { tolerance: ruling.tolerance, ..change }),
+                ruling.effect,
+            );
+            excuse(TierReport { findings: vec![finding], ..TierReport::new(tier) }, &strict, &own)
                 .findings
                 .remove(0)
                 .details()

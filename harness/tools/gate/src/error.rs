@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_compare::sides::PairError;
+use consensus_bench_compare::sides::ComparisonError;
+use consensus_bench_compare::verdict::Omission;
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_explore::ExploreError;
@@ -14,7 +15,7 @@ use thiserror::Error;
 
 use crate::instructions_error::InstructionsError;
 use crate::noise::NoiseError;
-use crate::options::{BASE, HEAD};
+use crate::options::BASE;
 use crate::source::SourceError;
 use consensus_bench_compare::policy::PolicyError;
 
@@ -49,9 +50,9 @@ pub enum GateError {
     /// Schedules could not be run.
     #[error(transparent)]
     Explore(#[from] ExploreError),
-    /// Blocks could not be measured.
+    /// The program of a side can't list its protocols.
     #[error(transparent)]
-    Pair(#[from] PairError),
+    Side(#[from] ComparisonError),
     /// Instructions can't be counted.
     #[error(transparent)]
     Instructions(#[from] InstructionsError),
@@ -87,13 +88,17 @@ impl GateError {
             GateError::Store(error) => exit_code_of(error),
             GateError::File(error) | GateError::Noise(NoiseError::File(error)) => exit_code_of_file(error),
             GateError::Noise(NoiseError::OtherMachine { .. }) | GateError::BaseCounts(_) => EXIT_BASELINE,
-            GateError::Pair(
-                PairError::NoBlock { arm, .. }
-                | PairError::Unsafe { arm, .. }
-                | PairError::Failed { arm, .. },
-            ) if arm != HEAD => EXIT_BASELINE,
-            GateError::Pair(PairError::Interrupted) => EXIT_INTERRUPTED,
+            GateError::Side(ComparisonError::Base(..)) => EXIT_BASELINE,
             _ => EXIT_TOOL,
+        }
+    }
+
+    /// Returns the error as the reason why a check has no verdict.
+    pub(crate) fn omission(&self) -> Omission {
+        match self.exit_code() {
+            EXIT_BASELINE => Omission::UnusableBase,
+            EXIT_INTERRUPTED => Omission::Interrupted,
+            _ => Omission::Error,
         }
     }
 }

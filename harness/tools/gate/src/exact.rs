@@ -20,10 +20,10 @@ use crate::counting::{
 use crate::error::GateError;
 use crate::options::BASE;
 use crate::record::{BASELINE_COMMAND, has_no_counts, is_row_of};
-use crate::tiers::{Gate, empty_report, not_run};
+use crate::tiers::Gate;
 use consensus_bench_compare::policy::COST_SCENARIO;
 use consensus_bench_compare::verdict::{
-    Finding, FindingVerdict, Tier, TierReport, TierStatus, Topic, UNJUDGED_ROW, VerdictEffect, add_part,
+    Fact, Finding, FindingVerdict, Omission, Tier, TierReport, TierStatus,
 };
 
 impl Gate<'_> {
@@ -32,12 +32,12 @@ impl Gate<'_> {
         let workloads = self.options.policy.listed_workloads()?;
         if scenarios.is_empty() && workloads.is_empty() {
             let reason = "the policy names no scenario: `[exact]` has an empty `scenarios`";
-            return Ok(not_run(Tier::Exact, reason.into(), false));
+            return Ok(TierReport::new(Tier::Exact).omitted(Omission::TurnedOff, reason));
         }
         let reasons: Vec<String> = self.suite.all().iter().filter_map(reason_not_simulated).collect();
         // Skip the tier only if no counts are committed. Otherwise committed counts could disappear unreported.
         if reasons.len() == self.suite.all().len() && has_no_counts(self.store) {
-            return Ok(not_run(Tier::Exact, reasons.join("; "), false));
+            return Ok(TierReport::new(Tier::Exact).omitted(Omission::Unsupported, reasons.join("; ")));
         }
         let mut report = match self.options.counts_of_base {
             true => self.count_both_sides(scenarios, &workloads, progress)?,
@@ -62,7 +62,8 @@ impl Gate<'_> {
     ) -> Result<TierReport, GateError> {
         let record = match self.store.exact_baseline() {
             Err(StoreError::File(FileError::Missing { .. })) if self.sides.commits.is_first => {
-                return Ok(not_run(Tier::Exact, "there are no earlier counts to compare with".into(), false));
+                return Ok(TierReport::new(Tier::Exact)
+                    .omitted(Omission::New, "there are no earlier counts to compare with"));
             }
             Err(missing @ StoreError::File(FileError::Missing { .. })) => {
                 return Err(GateError::NothingToCompare(format!(
@@ -77,30 +78,23 @@ impl Gate<'_> {
             return Ok(report);
         }
         let mut of_base = match self.count_both_sides(scenarios, workloads, progress) {
-            Err(GateError::Source(error)) => {
-                let error = error.to_string();
-                let cause = error.lines().next().unwrap_or_default().trim_end_matches(':');
-                report.findings.push(Finding {
-                    topic: Topic::Sources,
-                    verdict: FindingVerdict::Inconclusive,
-                    reason: Some(format!("{cause}, so no count is judged as better or worse")),
-                    ..Finding::about(UNJUDGED_ROW, VerdictEffect::Warn)
-                });
-                return Ok(report);
+            // The differences from the record are worth showing even so.
+            Err(error @ GateError::Source(_)) => {
+                return Ok(report.omitted(error.omission(), error.to_string()));
             }
             judged => judged?,
         };
         let is_unreported = |row: &str| {
             self.suite.all().iter().any(|one| is_row_of(row, &one.name))
-                && report.findings.iter().all(|found| found.row != row || found.metric.is_some())
+                && report.findings.iter().all(|found| found.row != row || found.change().is_some())
         };
         of_base.findings.retain(|found| adds_to_record(found, is_unreported));
-        let is_violation = |found: &Finding| found.verdict == FindingVerdict::Unsafe;
+        let is_violation = |found: &Finding| found.harm().is_some();
         let is_repeated =
             |row: &str| of_base.findings.iter().any(|found| is_violation(found) && found.row == row);
         report.findings.retain(|found| !(is_violation(found) && is_repeated(&found.row)));
         of_base.judged = of_base.judged.saturating_sub(report.judged);
-        add_part(&mut report, of_base);
+        report.include(of_base);
         Ok(report)
     }
 
@@ -119,10 +113,10 @@ impl Gate<'_> {
     ) -> Result<TierReport, GateError> {
         let programs = self.counted_programs(progress)?;
         let suite = self.suite.select(self.reached.as_deref().unwrap_or_default())?;
-        let mut report = empty_report(Tier::Exact);
+        let mut report = TierReport::new(Tier::Exact);
         let (of_workloads, has_workloads) =
             self.workloads_against_base(&suite, &programs, workloads, progress)?;
-        add_part(&mut report, of_workloads);
+        report.include(of_workloads);
         if !has_workloads {
             report.notes.push("the base's program has no workloads, so only scenarios are counted".into());
             if scenarios.is_empty() {
@@ -134,9 +128,9 @@ impl Gate<'_> {
         if !scenarios.is_empty() {
             let base = self.run_scenarios(&programs.base, BASE, &scenarios, progress)?;
             let head = count_rows(&suite, &scenarios, progress)?;
-            add_part(&mut report, self.rows_against_base(&programs, [base, head], progress)?);
+            report.include(self.rows_against_base(&programs, [base, head], progress)?);
         }
-        let has_violation = report.findings.iter().any(|found| found.verdict == FindingVerdict::Unsafe);
+        let has_violation = report.findings.iter().any(|found| found.harm().is_some());
         // A rule may name a row that was not counted, or one that has no metrics because of a violation.
         if self.options.counts_of_base && self.reached.is_none() && !has_violation {
             self.check_recorded_names(Tier::Exact)?;
@@ -160,11 +154,10 @@ impl Gate<'_> {
 /// Returns whether a finding against the base says more than the record. The record says which metrics have come and gone, but renewing
 /// it excuses no row that only one side has. `is_unreported` says whether the record has no finding on a whole row.
 fn adds_to_record(found: &Finding, is_unreported: impl Fn(&str) -> bool) -> bool {
-    match found.verdict {
-        FindingVerdict::Missing => {
-            found.topic == Topic::Removal || found.metric.is_none() && is_unreported(&found.row)
-        }
-        verdict => verdict != FindingVerdict::New || found.metric.is_none(),
+    match &found.fact {
+        Fact::Failure => is_unreported(&found.row),
+        Fact::Change(change) => !matches!(change.verdict, FindingVerdict::Missing | FindingVerdict::New),
+        _ => true,
     }
 }
 
@@ -173,15 +166,14 @@ fn adds_to_record(found: &Finding, is_unreported: impl Fn(&str) -> bool) -> bool
 fn fail_if_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
     let mut reasons = Vec::new();
     for one in suite.all() {
-        let differs =
-            |found: &Finding| is_row_of(&found.row, &one.name) && found.verdict != FindingVerdict::Unsafe;
+        let differs = |found: &Finding| is_row_of(&found.row, &one.name) && found.harm().is_none();
         if let Some(why) = report.findings.iter().any(differs).then(|| reason_not_countable(one)).flatten() {
             report.findings.retain(|found| !differs(found));
             reasons.push(format!("{} is not counted: {why}", one.name));
         }
     }
     if !reasons.is_empty() {
-        report.status = TierStatus::Failed { reason: reasons.join(". "), of_baseline: false };
+        report.status = TierStatus::Omitted(Omission::Error, reasons.join(". "));
     }
     report
 }
@@ -189,19 +181,12 @@ fn fail_if_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use consensus_bench_compare::verdict::VerdictEffect;
 
     #[test]
     fn a_renewed_record_does_not_hide_a_renamed_protocol() {
-        let is_kept = |verdict, topic| {
-            adds_to_record(
-                &Finding { verdict, topic, ..Finding::about("paths/a", VerdictEffect::Block) },
-                |_| false,
-            )
-        };
-        assert!(
-            is_kept(FindingVerdict::Missing, Topic::Removal)
-                && is_kept(FindingVerdict::New, Topic::Benchmark)
-        );
-        assert!(!is_kept(FindingVerdict::Missing, Topic::Benchmark), "the record reports that failure");
+        let is_kept = |fact| adds_to_record(&Finding::new("paths/a", fact, VerdictEffect::Block), |_| false);
+        assert!(is_kept(Fact::Removal) && is_kept(Fact::Omitted(Omission::New)));
+        assert!(!is_kept(Fact::Failure), "the record reports that failure");
     }
 }

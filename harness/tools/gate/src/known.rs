@@ -105,8 +105,8 @@ pub(crate) struct KnownFailures {
     failing: usize,
     /// The number of those that violate each guarantee.
     by_guarantee: BTreeMap<&'static str, usize>,
-    /// The number of the base's failing seeds, or `None` if the base lacks the protocol.
-    of_base: Option<usize>,
+    /// The number of the base's failing seeds.
+    of_base: usize,
     only_on_head: usize,
     /// The command that repeats the first failure.
     command: Option<String>,
@@ -114,20 +114,13 @@ pub(crate) struct KnownFailures {
 
 impl KnownFailures {
     /// Adds the failures of a batch. `command_of` returns the command that repeats a seed.
-    pub(crate) fn add(
-        &mut self,
-        head: &Failures,
-        base: Option<&Failures>,
-        command_of: impl Fn(u64) -> String,
-    ) {
+    pub(crate) fn add(&mut self, head: &Failures, base: &Failures, command_of: impl Fn(u64) -> String) {
         for ((guarantee, _), seeds) in head.seeds.iter().filter(|((_, place), _)| place.is_none()) {
             *self.by_guarantee.entry(guarantee).or_default() += seeds.len();
         }
         self.failing += head.all().len();
-        if let Some(base) = base {
-            *self.of_base.get_or_insert(0) += base.all().len();
-            self.only_on_head += head.all().difference(&base.all()).count();
-        }
+        self.of_base += base.all().len();
+        self.only_on_head += head.all().difference(&base.all()).count();
         self.command = self.command.take().or(head.all().first().copied().map(command_of));
     }
 
@@ -147,9 +140,8 @@ impl KnownFailures {
             .collect::<Vec<_>>()
             .join(", ");
         let base = match (self.of_base, self.only_on_head) {
-            (None, _) => "there is no earlier program to compare with".into(),
-            (Some(before), 0) => format!("{before} fail on the base"),
-            (Some(before), moved) => format!(
+            (before, 0) => format!("{before} fail on the base"),
+            (before, moved) => format!(
                 "{before} fail on the base, which passes {} of these",
                 quantity::counted(moved, "seed")
             ),
@@ -160,7 +152,7 @@ impl KnownFailures {
             seeds => format!("; {seeds} more were not run, because the failing ones are too slow"),
         };
         Some(format!(
-            "known: of {schedules} schedules, {passing} pass and {failing} fail ({guarantees}), and {base}{left_out}; \
+            "of {schedules} schedules, {passing} pass and {failing} fail ({guarantees}), and {base}{left_out}; \
              `cargo consensus-bench {command}`"
         ))
     }
@@ -236,10 +228,10 @@ mod tests {
     fn the_verdict_says_how_many_schedules_ran_and_passed() {
         let all = failures(&[(0..60, Promise::Liveness, "a")]);
         let mut known = KnownFailures { left_out: 900, ..KnownFailures::default() };
-        known.add(&all, Some(&all), |seed| format!("explore --first-seed {seed}"));
+        known.add(&all, &all, |seed| format!("explore --first-seed {seed}"));
         assert_eq!(
             known.describe(100).unwrap(),
-            "known: of 100 schedules, 40 pass and 60 fail (liveness 60), and 60 fail on the base; 900 more were not \
+            "of 100 schedules, 40 pass and 60 fail (liveness 60), and 60 fail on the base; 900 more were not \
              run, because the failing ones are too slow; `cargo consensus-bench explore --first-seed 0`"
         );
         assert!(known.has_a_pass_among(61) && !known.has_a_pass_among(60));

@@ -63,8 +63,8 @@ pub use options::{GateOptions, head_target};
 pub(crate) use prove::PROOF_STEPS;
 pub(crate) use prove::SCHEDULES;
 pub use prove::{
-    Conformance, FailedTest, Library, Patch, PatchError, Proof, ProofVerdict, ProveError, ProveOptions, prove,
+    Conformance, FailedTest, Library, Patch, PatchError, Proof, ProveError, ProveOptions, prove,
 };
-pub(crate) use run::{Ended, hang_report, run_gate_as_head};
+pub(crate) use run::{Ended, error_report, hang_report, run_gate_as_head};
 pub use run::{Programs, judge_built};
 pub use workloads::{CountedWorkload, count_named};

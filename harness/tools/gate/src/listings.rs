@@ -5,14 +5,13 @@ use std::path::Path;
 use std::process::Command;
 
 use consensus_bench_compare::pairing::{Host, Pairing};
-use consensus_bench_compare::sides::{PairError, SideSetup};
+use consensus_bench_compare::sides::{BASE, ComparisonError, HEAD, SideFailure, SideSetup};
 use consensus_bench_process::child::{QUICK, output_of};
 use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_table::distinct;
 use serde::Deserialize;
 
-use crate::options::{BASE, HEAD};
 use crate::sides::BuiltPrograms;
 
 /// The protocols that the programs of base and head list.
@@ -32,7 +31,7 @@ struct ListedProtocol {
 }
 
 impl<'a> Listings<'a> {
-    pub(crate) fn of(built: &'a BuiltPrograms) -> Result<Self, PairError> {
+    pub(crate) fn of(built: &'a BuiltPrograms) -> Result<Self, ComparisonError> {
         Ok(Listings {
             built,
             listed: [list_protocols(&built.base, BASE)?, list_protocols(&built.head, HEAD)?],
@@ -77,22 +76,28 @@ impl<'a> Listings<'a> {
     }
 }
 
-fn list_protocols(program: &Path, side: &str) -> Result<Vec<ListedProtocol>, PairError> {
+fn list_protocols(program: &Path, side: usize) -> Result<Vec<ListedProtocol>, ComparisonError> {
     #[derive(Deserialize)]
     struct Listing {
         protocols: Vec<ListedProtocol>,
     }
-    let no_list = |reason: String| PairError::NoBlock { arm: side.into(), reason };
+    let of_side = if side == BASE { ComparisonError::Base } else { ComparisonError::Head };
+    let failed = |reason: String| of_side(SideFailure::Failed, reason);
     let output = output_of(Command::new(program).args(["list", "--format", "json"]), QUICK)
-        .map_err(|source| PairError::NotStarted { program: program.into(), source })?;
+        .map_err(|error| failed(format!("its program can't be started: {error}")))?;
     if output.status.code().is_none() {
-        let reason = format!("it crashed at startup ({}): build it again; {}", output.status, output.stderr);
-        return Err(PairError::NotStarted { program: program.into(), source: std::io::Error::other(reason) });
+        return Err(failed(format!(
+            "it crashed at startup ({}): build it again; {}",
+            output.status, output.stderr
+        )));
     }
+    let no_list = |reason: String| {
+        failed(format!("its program lists no protocols ({reason}): compare with a later commit"))
+    };
     if !output.status.success() {
         return Err(no_list(output.reason()));
     }
-    let listing: Listing =
-        serde_json::from_slice(&output.stdout).map_err(|error| no_list(error.to_string()))?;
-    Ok(listing.protocols)
+    serde_json::from_slice(&output.stdout)
+        .map(|listing: Listing| listing.protocols)
+        .map_err(|error| no_list(error.to_string()))
 }

@@ -7,10 +7,15 @@ use consensus_bench_compare::benchmark::{
     Benchmark, COMMIT, PATHS_NAME, commit_on, split_row, without_read_mode,
 };
 use consensus_bench_compare::findings::Findings;
+use consensus_bench_compare::observer::Observer;
 use consensus_bench_compare::pairing::{CompareOptions, Pairing};
 use consensus_bench_compare::shift::is_change;
+use consensus_bench_compare::sides::SideSetup;
+use consensus_bench_compare::stages::compare;
+use consensus_bench_compare::surveys::Surveys;
 use consensus_bench_compare::timings::{Readings, record_rounds, replay};
 use consensus_bench_data::scenario::{Scenario, ScenarioError, USUAL_SEED};
+use consensus_bench_profile::Profiles;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::CodePath;
@@ -22,12 +27,11 @@ use rand_chacha::ChaCha8Rng;
 use crate::error::GateError;
 use crate::listings::Listings;
 use crate::options::GateOptions;
-use crate::paired::{compare_all, require_commits};
 use crate::run::Programs;
 use crate::sides::io_error;
 use crate::tiers::Gate;
 use consensus_bench_compare::policy::{PairedPolicy, Policy, sampling_plan};
-use consensus_bench_compare::verdict::{Finding, FindingVerdict, Objection, Report, Scope};
+use consensus_bench_compare::verdict::{Finding, Omission, Report, RowName, Scope};
 
 /// The benchmarks, the cluster and the budget that the user has chosen for a comparison.
 #[derive(Clone, Debug, Default)]
@@ -41,23 +45,29 @@ pub(crate) struct Choice {
 }
 
 impl Choice {
-    /// Returns a function that gives a pairing the chosen benchmarks.
-    fn chooser(&self, policy: &Policy) -> Result<impl Fn(Pairing) -> Pairing, ScenarioError> {
+    /// Returns a function that gives a pairing the chosen benchmarks, and adds one for each row under another setting.
+    fn chooser(&self, policy: &Policy) -> Result<impl Fn(Pairing) -> Vec<Pairing>, ScenarioError> {
         let listed = policy.listed_benchmarks()?;
-        let named = |name: &String| policy.benchmarks_named(&[split_row(name).0.into()]);
-        let named: Vec<Vec<Benchmark>> = self.names.iter().map(named).collect::<Result<_, _>>()?;
+        let named =
+            |name: &String| Ok((RowName::from(name), policy.benchmarks_named(&[split_row(name).0.into()])?));
+        let named: Vec<(RowName, Vec<Benchmark>)> =
+            self.names.iter().map(named).collect::<Result<_, ScenarioError>>()?;
         Ok(move |pairing: Pairing| {
             let mut pairing = pairing.with_listed(if self.names.is_empty() { &listed } else { &[] });
-            for (name, mut more) in self.names.iter().zip(named.clone()) {
-                let is_meant = split_row(name).1.is_none_or(|meant| {
-                    pairing
-                        .sides
-                        .iter()
-                        .any(|side| [meant, without_read_mode(meant)].contains(&side.protocol.as_str()))
-                });
-                more.retain(|one| {
-                    is_meant && pairing.benchmarks.iter().all(|other| other.name() != one.name())
-                });
+            let mut varied = Vec::new();
+            for (name, mut more) in named.clone() {
+                let is_of = |side: &SideSetup| {
+                    [name.protocol(), split_row(&name).1.unwrap_or_default()]
+                        .contains(&side.protocol.as_str())
+                };
+                if !name.protocol().is_empty() && !pairing.sides.iter().any(is_of) {
+                    continue;
+                }
+                if let Some((tunable, value)) = name.setting() {
+                    varied.push(Pairing { benchmarks: more, ..pairing.with_setting(tunable, value).1 });
+                    continue;
+                }
+                more.retain(|one| pairing.benchmarks.iter().all(|other| other.name() != one.name()));
                 pairing.benchmarks.extend(more);
             }
             for (commit, cluster) in
@@ -65,12 +75,12 @@ impl Choice {
             {
                 *commit = Benchmark::of(commit_on(cluster));
             }
-            pairing
+            [pairing].into_iter().chain(varied).collect()
         })
     }
 
-    /// Returns the named benchmarks that have no verdict, each with the reason.
-    fn not_judged(&self, findings: &Findings) -> Vec<(String, String)> {
+    /// Returns a finding for each named benchmark that has no verdict, and no error that says why.
+    fn not_judged(&self, findings: &Findings) -> Vec<Finding> {
         let with_reason = |name: &String| {
             let (benchmark, protocol) = split_row(name);
             let is_named = |row: &str| {
@@ -78,8 +88,7 @@ impl Choice {
                 (of_row == benchmark || benchmark == PATHS_NAME && CodePath::named(of_row).is_some())
                     && (protocol.is_none() || [owner, owner.map(without_read_mode)].contains(&protocol))
             };
-            let is_judged =
-                |one: &&Finding| one.metric.is_some() || one.verdict != FindingVerdict::Inconclusive;
+            let is_judged = |one: &&Finding| one.omission().is_none_or(|omission| !omission.is_excused());
             if findings.iter().chain(&findings.busy).filter(is_judged).any(|one| is_named(&one.row)) {
                 return None;
             }
@@ -87,7 +96,7 @@ impl Choice {
                 true => "the protocol has no such benchmark",
                 false => "the policy or `--protocol` leaves it out, or a side can't measure it",
             };
-            Some((name.clone(), reason.into()))
+            Some(Finding::omitted(name, Omission::UnusableBase, reason))
         };
         self.names.iter().filter_map(with_reason).collect()
     }
@@ -114,13 +123,7 @@ pub(crate) fn compare_programs(
         gate.compare_reached(&Listings::of(&built)?, choose, &choice.options(&options.policy), &progress)?;
     findings.timings.seconds = started.elapsed().as_secs_f64();
     let sides = [&programs.base, &programs.head].map(|path| path.display().to_string());
-    let mut report = report_of(&findings, sides, choice, options);
-    if let Some((row, _)) = findings.failures.iter().find(|(_, error)| error.is_unsupported())
-        && !report.has(Objection::Gap)
-    {
-        report.obstacles.push((Objection::Gap, format!("{row} could not be compared")));
-    }
-    Ok(report)
+    Ok(report_of(findings, Scope::Programs, sides, choice, options))
 }
 
 /// Judges the second of two protocols of this program against the first.
@@ -133,27 +136,33 @@ pub(crate) fn compare_protocols(
     let policy = &options.policy;
     let started = Instant::now();
     let itself = std::env::current_exe().map_err(|source| io_error("this program", source))?;
-    let pairings = [choice.chooser(policy)?(Pairing::within(&itself, protocols))];
-    let mut findings = compare_all(&pairings, &choice.options(policy), &progress);
-    require_commits(&findings, &pairings)?;
+    let pairings = choice.chooser(policy)?(Pairing::within(&itself, protocols));
+    let observer =
+        Observer { announce: &progress, progress: &progress, confirmed: &|_, _| (), profiler: &Profiles };
+    let mut findings: Findings =
+        compare(&pairings, &choice.options(policy), &Surveys::default(), observer).into_iter().collect();
     findings.timings.seconds = started.elapsed().as_secs_f64();
-    let sides = protocols.map(|one| format!("{} ({})", one.name, one.protocol.descriptor().implementation));
+    let sides = protocols.map(|one| one.name.clone());
+    let libraries =
+        protocols.map(|one| format!("{} is {}", one.name, one.protocol.descriptor().implementation));
+    findings.timings.notes.push(format!("{}.", libraries.join(", and ")));
     // The rows bear the head's name, whichever of the two protocols was typed.
     let names = choice.names.iter().map(|name| split_row(name).0.into()).collect();
-    Ok(report_of(&findings, sides, &Choice { names, ..Choice::default() }, options))
+    Ok(report_of(findings, Scope::Protocols, sides, &Choice { names, ..Choice::default() }, options))
 }
 
 /// Returns the report on two programs or protocols. `names` are the benchmarks that the user has named.
-fn report_of(findings: &Findings, sides: [String; 2], names: &Choice, options: &GateOptions) -> Report {
-    let not_judged = names.not_judged(findings);
-    let mut report = findings.report(Scope::Programs, sides, &not_judged, &options.policy);
-    if report.tiers.iter().all(|tier| tier.judged == 0) && report.objections().next().is_none() {
-        report.obstacles.push((Objection::NoBaseline, "nothing could be judged".into()));
-    }
-    report.obstacles.extend(
-        not_judged.first().map(|(name, _)| (Objection::Gap, format!("{name} could not be compared"))),
-    );
-    Report { reproduce: options.reproduce.clone(), ..report }.with_own_commands()
+fn report_of(
+    mut findings: Findings,
+    scope: Scope,
+    sides: [String; 2],
+    names: &Choice,
+    options: &GateOptions,
+) -> Report {
+    let not_judged = names.not_judged(&findings);
+    findings.timings.findings.extend(not_judged);
+    Report { reproduce: options.reproduce.clone(), ..findings.report(scope, sides, &options.policy) }
+        .with_own_commands()
 }
 
 /// Compares a server with itself, in this many `comparisons`, resampled from `rounds` rounds on this machine. Returns

@@ -2,32 +2,30 @@
 
 pub(crate) mod judging;
 
+use std::sync::Arc;
 use std::time::Instant;
 
-use consensus_bench_compare::benchmark::COMMIT;
-use consensus_bench_compare::findings::{Findings, removal_finding, row_finding};
+use consensus_bench_compare::edits::EditedFile;
+use consensus_bench_compare::findings::{Findings, row_finding};
 use consensus_bench_compare::observer::Observer;
 use consensus_bench_compare::pairing::{CompareOptions, Pairing};
 use consensus_bench_compare::policy::metric_names;
-use consensus_bench_compare::sides::PairError;
 use consensus_bench_compare::stages::compare;
-use consensus_bench_compare::surveys::Surveys;
 use consensus_bench_compare::timings::PAIRED_METRICS;
 use consensus_bench_compare::view::Value;
 use consensus_bench_process::named_manifests;
 use consensus_bench_process::output::note;
 use consensus_bench_profile::Profiles;
 
-use self::judging::{consider_noise, first_failure};
+use self::judging::consider_noise;
 use crate::edits::edited_files;
 use crate::error::GateError;
 use crate::listings::Listings;
 use crate::noise::{NOISE_FILE, Noise};
-use crate::options::HEAD;
 use crate::sides::{BuiltPrograms, is_same_program};
-use crate::tiers::{Gate, empty_report};
+use crate::tiers::Gate;
 use consensus_bench_compare::policy::row;
-use consensus_bench_compare::verdict::{FindingVerdict, PROTOCOL_IS_GONE, Tier, TierReport, VerdictEffect};
+use consensus_bench_compare::verdict::{Fact, Omission, PROTOCOL_IS_GONE, Tier, TierReport, VerdictEffect};
 
 impl Gate<'_> {
     pub(crate) fn paired(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
@@ -39,7 +37,7 @@ impl Gate<'_> {
                     protocols.iter().filter(|name| self.is_reached(name)).count() * PAIRED_METRICS.len();
                 let notes =
                     vec!["base and head are the same program, byte for byte: nothing was measured".into()];
-                Ok(TierReport { judged, notes, ..empty_report(Tier::Paired) })
+                Ok(TierReport { judged, notes, ..TierReport::new(Tier::Paired) })
             }
             Some(built) => Ok(self.compare_timings(&built, progress)?.tier_of_timings(&self.options.policy)),
             None => {
@@ -54,6 +52,7 @@ impl Gate<'_> {
         let until = self.time.deadline_for(if tier == Tier::Instructions { tier } else { Tier::Paired });
         CompareOptions {
             only: Some(tier),
+            earlier: &self.earlier,
             budget: until.saturating_duration_since(Instant::now()) / 2,
             until: (tier != Tier::Exact).then_some(until),
             tolerates_known: self.tolerates_known(),
@@ -69,9 +68,15 @@ impl Gate<'_> {
         options: &CompareOptions<'_>,
         progress: &impl Fn(&str),
     ) -> Findings {
-        let edits = self.edits.get_or_init(|| edited_files(&self.sides.commits));
-        pairings.iter_mut().for_each(|pairing| pairing.edits = edits.clone());
-        compare_with(pairings, options, &self.surveys, progress)
+        pairings.iter_mut().for_each(|pairing| pairing.edits = self.edits());
+        let confirmed = |tier, finding: &_| note!("{}", Value { tier, finding }.announcement());
+        let observer = Observer { announce: progress, progress, confirmed: &confirmed, profiler: &Profiles };
+        compare(pairings, options, &self.surveys, observer).into_iter().collect()
+    }
+
+    /// Returns the files that the change edits.
+    pub(crate) fn edits(&self) -> Arc<[EditedFile]> {
+        self.edits.get_or_init(|| edited_files(&self.sides.commits)).clone()
     }
 
     /// Times the policy's benchmarks for the protocols that the change reaches.
@@ -87,7 +92,7 @@ impl Gate<'_> {
         let names = metric_names(&benchmarks, &protocols);
         let timed = names.iter().filter(|(tier, ..)| *tier == Tier::Paired);
         self.record_names(Tier::Paired, timed.map(|(_, row, metric)| (row.as_str(), metric.as_str())));
-        let choose = |pairing: Pairing| pairing.with_listed(&benchmarks);
+        let choose = |pairing: Pairing| vec![pairing.with_listed(&benchmarks)];
         let mut found = self.compare_reached(&listings, choose, &self.options_of(Tier::Paired), progress)?;
         for number in policy.rules_for_other_timings(&benchmarks, &protocols) {
             found.timings.notes.push(format!(
@@ -101,7 +106,7 @@ impl Gate<'_> {
     pub(crate) fn compare_reached(
         &self,
         listings: &Listings<'_>,
-        choose: impl Fn(Pairing) -> Pairing,
+        choose: impl Fn(Pairing) -> Vec<Pairing>,
         options: &CompareOptions<'_>,
         progress: &impl Fn(&str),
     ) -> Result<Findings, GateError> {
@@ -109,56 +114,24 @@ impl Gate<'_> {
         let mut pairings = Vec::new();
         let mut of_one_side = Vec::new();
         for name in listings.names().into_iter().filter(|name| self.is_reached(name)) {
-            let finding =
-                |verdict, reason| row_finding(Tier::Paired, &row(name), verdict, reason, options.policy);
+            let finding = |fact, reason| row_finding(Tier::Paired, &row(name), fact, reason, options.policy);
             match listings.pairing(name, self.suite.get(name).ok()) {
-                Some(pairing) => pairings.push(choose(pairing)),
-                None if listings.removed().any(|removed| removed == name) => of_one_side
-                    .push(removal_finding(Tier::Paired, &row(name), PROTOCOL_IS_GONE, options.policy)),
-                None => of_one_side.push(finding(FindingVerdict::New, "the base has no such protocol")),
+                Some(pairing) => pairings.extend(choose(pairing)),
+                None if listings.removed().any(|removed| removed == name) => {
+                    of_one_side.push(finding(Fact::Removal, PROTOCOL_IS_GONE))
+                }
+                None => {
+                    of_one_side.push(finding(Fact::Omitted(Omission::New), "the base has no such protocol"))
+                }
             }
         }
         let mut found = self.compare(&mut pairings, options, progress);
-        require_commits(&found, &pairings)?;
+
         consider_noise(&mut found.timings, noise.as_ref(), options.policy);
         of_one_side.retain(|finding| finding.effect != VerdictEffect::Ignore);
-        found.timings.judged +=
-            of_one_side.iter().filter(|one| one.verdict == FindingVerdict::Missing).count();
+        found.timings.judged += of_one_side.iter().filter(|one| one.fact == Fact::Removal).count();
         found.timings.findings.extend(of_one_side);
         Ok(found)
-    }
-}
-
-/// Returns the findings on all pairings together.
-pub(crate) fn compare_all(
-    pairings: &[Pairing],
-    options: &CompareOptions<'_>,
-    progress: &impl Fn(&str),
-) -> Findings {
-    compare_with(pairings, options, &Surveys::default(), progress)
-}
-
-fn compare_with(
-    pairings: &[Pairing],
-    options: &CompareOptions<'_>,
-    surveys: &Surveys,
-    progress: &impl Fn(&str),
-) -> Findings {
-    let confirmed = |tier, finding: &_| note!("{}", Value { tier, finding }.announcement());
-    let observer = Observer { announce: progress, progress, confirmed: &confirmed, profiler: &Profiles };
-    compare(pairings, options, surveys, observer).into_iter().collect()
-}
-
-/// Fails if a side can't run `commit`, unless a violation of the head explains that. Gossip is exempt, because it does not
-/// guarantee delivery.
-pub(crate) fn require_commits(found: &Findings, pairings: &[Pairing]) -> Result<(), PairError> {
-    let is_unsafe =
-        found.iter().any(|one| one.verdict == FindingVerdict::Unsafe && one.effect == VerdictEffect::Block);
-    let is_required =
-        |row: &str| !is_unsafe && pairings.iter().any(|one| !one.is_gossip && one.row(COMMIT) == row);
-    match first_failure(found, is_required) {
-        Some(PairError::Unsafe { arm, .. }) if arm == HEAD => Ok(()),
-        failure => failure.map_or(Ok(()), Err),
     }
 }
 

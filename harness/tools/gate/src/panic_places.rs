@@ -73,6 +73,16 @@ impl Places {
     }
 }
 
+/// Returns the kind of a violation as an acceptance names it: its guarantee, and the name of the file in which a replica panics.
+pub(crate) fn kind_of(violation: &Violation) -> String {
+    let file = violation
+        .what
+        .split_once(BEFORE_PLACE)
+        .and_then(|(_, place)| Path::new(place.split(':').next()?).file_name());
+    let guarantee = violation.promise.name();
+    file.map_or(guarantee.into(), |file| format!("{guarantee} in {}", file.display()))
+}
+
 /// Returns whether a path is absolute, or begins with a registry's package such as `raft-0.7.0`.
 fn is_outside(path: &Path) -> bool {
     path.is_absolute()

@@ -10,6 +10,7 @@ use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::child::{QUICK, output_of};
+use consensus_bench_process::exit::EXIT_USAGE;
 
 use crate::error::GateError;
 use crate::sides::io_error;
@@ -83,6 +84,10 @@ fn list_names(program: &Path, file: Option<&Path>, what: &str) -> Result<Vec<Str
         command.arg("--file").arg(file);
     }
     let output = output_of(&mut command, QUICK).map_err(|source| io_error(program, source))?;
+    // Only a refusal of the file means that the program is too old for it.
+    if !output.status.success() && output.status.code() != Some(EXIT_USAGE.into()) {
+        return Err(GateError::BaseCounts(output.reason()));
+    }
     let listed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let all = listed[what].as_array().into_iter().flatten();
     Ok(all.filter_map(|one| Some(one["name"].as_str()?.to_string())).collect())
@@ -100,7 +105,7 @@ fn run_scenarios(
     let mut command = Command::new(program);
     command
         .args(["run", "--quiet", "--no-history", "--format", "json"])
-        .args(["--scenario", &names.join(","), "--seed", &seed.to_string()])
+        .args([format!("--scenario={}", names.join(",")), format!("--seed={seed}")])
         .env("CONSENSUS_BENCH_HOME", home.path());
     if let Some(file) = file {
         command.arg("--file").arg(file);

@@ -1,23 +1,21 @@
-//! Shows for one protocol that a change is faster and that no test finds a violation. It uses the gate's tiers, but
-//! measures the improvement instead of ruling out a regression. Each side runs its own program, because no other
-//! program contains a changed library.
+//! Shows for one protocol that a change is better and that no test finds a violation. It is the gate under a stricter policy,
+//! with the conformance tests, and its report needs a gain to pass. Each side runs its own program, because no other program
+//! contains a changed library.
 
 mod assertions;
 mod conformance;
 mod counts;
 mod json;
 mod library;
+mod notes;
 mod patches;
 mod schedules;
 mod speed;
-pub(crate) mod text;
-mod verdict;
-mod words;
 
 use std::path::PathBuf;
 
+use consensus_bench_compare::stages::is_outweighed;
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::machine;
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_process::child::ChildError;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
@@ -33,17 +31,19 @@ use crate::options::{BASE, GateOptions, HEAD};
 use crate::run::check_policy;
 use crate::sides::is_same_program;
 use crate::source;
+use crate::source::cargo::first_error;
 use crate::source::{Repository, SourceError};
-use crate::tiers::{Gate, is_certain_violation};
+use crate::tiers::Gate;
 use consensus_bench_compare::policy::Policy;
-use consensus_bench_compare::verdict::{SideDescription, Tier, VerdictEffect};
+use consensus_bench_compare::verdict::{
+    Finding, Objection, Omission, Report, SOURCES_ROW, Scope, SideDescription, Tier, TierReport,
+    VerdictEffect,
+};
 use consensus_bench_data::escape::as_typed;
 
 pub use conformance::{Conformance, FailedTest};
-pub(crate) use counts::{ChangedCount, Role};
 pub(crate) use json::ProofJson;
 pub use library::{Library, Patch, PatchError};
-pub use verdict::{Proof, ProofVerdict};
 
 /// The default number of fault schedules of each kind: plain, varied, wide, and Byzantine if the protocol tolerates
 /// that.
@@ -66,6 +66,23 @@ pub struct ProveOptions {
     pub policy: Policy,
     /// The path of the policy.
     pub policy_path: PathBuf,
+}
+
+/// The report on a change to one protocol, with the facts that only a proof has.
+#[derive(Clone, Debug)]
+pub struct Proof {
+    /// The report, which alone decides. A tier that it lacks was not run, because an earlier one had decided.
+    pub report: Report,
+    protocol: String,
+    /// The library behind the protocol, with its version.
+    implementation: String,
+    /// The libraries that are patched in the head.
+    libraries: Vec<Library>,
+    conformance: Option<Conformance>,
+    /// The number of schedules requested, and that of the plain ones with a Byzantine replica.
+    schedules: [u64; 2],
+    /// The commands that reproduce the proof, in order.
+    reproduce: Vec<String>,
 }
 
 /// The reason why a proof reached no verdict.
@@ -144,15 +161,27 @@ pub fn prove(
     let suite = &suite.select(&gate_options.protocols)?;
     let mut gate = Gate::new(suite, store, &gate_options)?;
     let mut proof = empty_proof(registration, &gate, options)?;
-    proof.notes = notes_on_policy(&options.policy, &protocols);
-    let ended = run_checks(&mut proof, &mut gate, registration, &options.patches, &progress);
-    // A step that Ctrl-C interrupted must not count as a failure.
-    if interrupt::requested() && !proof.violations().any(is_certain_violation) {
-        return Err(GateError::Interrupted.into());
+    proof.report.notes = notes_on_policy(&options.policy, &protocols);
+    match run_checks(&mut proof, &mut gate, registration, &options.patches, &progress) {
+        // A step that Ctrl-C interrupted must not count as a failure.
+        _ if interrupt::requested() => gate.end_tier(TierReport::new(Tier::Paired)),
+        ended => ended?,
     }
-    ended?;
-    proof.notes.append(&mut gate.sides.notes);
-    Ok(proof.judged())
+    let timings: Vec<Finding> = gate.earlier.iter().flat_map(|tier| tier.findings.clone()).collect();
+    for loss in gate
+        .earlier
+        .iter_mut()
+        .flat_map(|tier| &mut tier.findings)
+        .filter(|one| one.is_loss() && !is_outweighed(one, &timings))
+    {
+        loss.effect = VerdictEffect::Block;
+    }
+    proof.report.edits = gate.edits();
+    proof.report.tiers = gate.earlier;
+    let mut notes = notes::on_proof(&proof);
+    notes.extend(proof.report.notes.iter().chain(&gate.sides.notes).cloned());
+    proof.report = Report { notes, ..proof.report }.with_own_commands();
+    Ok(proof)
 }
 
 /// Returns the notes on those parts of a policy that a proof does not obey, or that limit what it shows.
@@ -207,23 +236,19 @@ fn empty_proof(
     if options.patches.is_empty() && base.commit == head.commit {
         return Err(ProveError::Itself(base.name));
     }
+    let reproduce = reproduce_commands(options, &base, &head);
     Ok(Proof {
-        verdict: ProofVerdict::Undecided,
+        report: Report {
+            reproduce: reproduce.join(" && "),
+            again: reproduce.last().cloned(),
+            ..Report::new(Scope::Proof, Some(base), head, Vec::new())
+        },
         protocol: registration.name.clone(),
         implementation: registration.protocol.descriptor().implementation.into(),
         libraries: Vec::new(),
-        machine: machine::describe(),
-        same_program: false,
-        counts: None,
         conformance: None,
-        safety: None,
-        schedules: 0,
-        byzantine_schedules: 0,
-        speed: None,
-        notes: Vec::new(),
-        reproduce: reproduce_commands(options, &base, &head),
-        base,
-        head,
+        schedules: [0; 2],
+        reproduce,
     })
 }
 
@@ -256,19 +281,26 @@ fn run_checks(
     };
     let tests = conformance::find(&trees[1], &touched)?;
     let Some(built) = gate.build_programs(progress).map_err(shorten_build_error)? else { return Ok(()) };
-    proof.same_program = is_same_program(&built.base, &built.head);
-    if proof.same_program {
+    if is_same_program(&built.base, &built.head) {
+        let finding =
+            Finding::omitted(SOURCES_ROW, Omission::SameProgram, "both sides build the same program");
+        gate.end_tier(TierReport { findings: vec![finding], ..TierReport::new(Tier::Exact) });
         return Ok(());
     }
+    let goes_on = |gate: &mut Gate<'_>, report: TierReport| {
+        gate.end_tier(report);
+        !Objection::of_tiers(&gate.earlier).contains(&Objection::Violation) && !interrupt::requested()
+    };
+
     progress(counts);
-    let judged = proof.counts.insert(gate.compare_counts(progress)?).judged;
-    proof.notes.extend(proof.counts.as_ref().and_then(counts::note_on_variation));
-    if proof.has_violation() {
+    let counted = gate.compare_counts(progress)?;
+    let has_counts = counted.judged > 0;
+    if !goes_on(gate, counted) {
         return Ok(());
-    }
-    if judged == 0 {
+    } else if !has_counts {
         return Err(ProveError::NothingCounted);
     }
+
     progress(conformance);
     let tests = conformance::run(tests, &trees[1], &gate.sides.target(HEAD), progress)?;
     if let Some(failed) =
@@ -276,21 +308,20 @@ fn run_checks(
     {
         return Err(unsafe_base_error(&format!("its test `{}` fails: {}", failed.name, failed.reason)));
     }
-    proof.conformance = Some(tests);
-    if proof.has_violation() {
+    if !goes_on(gate, proof.conformance.insert(tests).report(&proof.protocol)) {
         return Ok(());
     }
+
     let count = gate.options.policy.safety.schedules;
     progress(schedules);
-    schedules::run(proof, &built, registration, count, progress)?;
-    if !proof.has_violation() {
-        progress(assertions);
-        assertions::run(proof, &gate.sides, registration, count, progress)?;
+    if !goes_on(gate, schedules::run(proof, &built, registration, count, progress)?) {
+        return Ok(());
     }
-    if !proof.has_violation() {
+    progress(assertions);
+    let with_assertions = assertions::run(&gate.sides, registration, count, progress)?;
+    if goes_on(gate, with_assertions) {
         progress(timings);
-        gate.add_instructions(proof, &built, progress)?;
-        proof.speed = Some(gate.measure_speed(proof, &built, progress)?);
+        gate.measure_speed(&proof.protocol, &built, progress)?;
     }
     Ok(())
 }
@@ -333,24 +364,6 @@ fn shorten_build_error(error: GateError) -> ProveError {
         error => error.into(),
     }
 }
-
-/// Returns the first error that cargo or the compiler printed, with its location or its cause.
-fn first_error(printed: &str) -> String {
-    let lines: Vec<&str> = printed.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    let begin = lines.iter().position(|line| line.starts_with("error")).unwrap_or(0);
-    let Some(first) = lines.get(begin) else { return "cargo printed no error message".into() };
-    let first = first.strip_prefix("error: ").unwrap_or(first);
-    let place = lines.get(begin + 1).and_then(|line| line.strip_prefix("--> "));
-    let cause = lines.iter().rposition(|line| *line == "Caused by:").and_then(|index| lines.get(index + 1));
-    match (place, cause) {
-        (Some(place), _) => format!("{first} ({place})"),
-        (None, Some(cause)) => format!("{first}: {cause}"),
-        (None, None) => first.into(),
-    }
-}
-
-#[cfg(test)]
-pub(crate) mod samples;
 
 #[cfg(test)]
 mod tests {

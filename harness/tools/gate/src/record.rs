@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use consensus_bench_compare::counts::side::Counted;
 use consensus_bench_compare::findings::describe_unsupported;
+use consensus_bench_compare::findings::row_finding;
 use consensus_bench_compare::sides::on_all_cores;
 use consensus_bench_data::exact_values::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
@@ -20,12 +21,13 @@ use consensus_bench_table::distinct;
 
 use crate::counting::{Counts, count_here, reason_not_simulated, runnable_scenarios};
 use crate::error::GateError;
-use crate::tiers::{Gate, empty_report};
+use crate::tiers::Gate;
 use crate::workloads::{CountedWorkload, unit_of_count};
 use consensus_bench_compare::committed::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values};
 use consensus_bench_compare::policy::Policy;
 use consensus_bench_compare::verdict::{
-    Finding, FindingVerdict, RowName, Tier, TierReport, Topic, VerdictEffect, split_row, without_read_mode,
+    Drift, Excuse, Fact, Finding, FindingVerdict, Omission, RowName, Tier, TierReport, VerdictEffect,
+    split_row, without_read_mode,
 };
 
 /// The command that writes the committed counts.
@@ -63,7 +65,7 @@ impl Gate<'_> {
         self.record_names_of_workloads(workloads);
         let named = self.check_names(Tier::Exact, record.metrics().chain(counts.values().metrics()));
         // A row with a violation has no metrics, and a rule that names one must not hide the violation.
-        if failure_findings(&counts, policy).iter().all(|found| found.verdict != FindingVerdict::Unsafe) {
+        if failure_findings(&counts, policy).iter().all(|found| found.harm().is_none()) {
             named?;
         }
         // The file of an earlier release lacks some workloads, and has scenarios that are no longer counted.
@@ -94,12 +96,20 @@ impl Gate<'_> {
             (record.metrics().filter(|(_, metric)| is_of_heap(&Key::parse(metric))))
                 .map(|(row, _)| RowName::from(row).protocol().into())
                 .collect();
-        let (judged, mut findings) =
-            judge_counts(&counts, &compared(record), true, of_base.map(compared).as_ref(), policy);
+        let record = compared(record);
+        let of_base = of_base.map(compared);
+        let (judged, mut findings) = judge_counts(
+            &counts,
+            &record,
+            true,
+            of_base.as_ref(),
+            |row| was_never_counted(row, of_base.as_ref().unwrap_or(&record)),
+            policy,
+        );
         // An earlier release did not count the heap of some protocols.
         let is_unrecorded = |found: &mut Finding| {
-            found.verdict == FindingVerdict::Missing
-                && found.metric.as_ref().is_some_and(is_of_heap)
+            found.verdict() == FindingVerdict::Missing
+                && found.metric().is_some_and(is_of_heap)
                 && !with_heap.contains(found.row.protocol())
         };
         let unrecorded: Vec<Finding> = findings.extract_if(.., is_unrecorded).collect();
@@ -109,17 +119,18 @@ impl Gate<'_> {
                 format!("{EXACT_PATH} lacks the heap of {unrecorded}: `{BASELINE_COMMAND}` renews it")
             }),
         );
-        // The file leaves zeros out, so a metric that only one side has is a count that changed like any other.
-        for found in findings
-            .iter_mut()
-            .filter(|found| found.verdict == FindingVerdict::Missing && found.metric.is_some())
-        {
-            found.verdict = FindingVerdict::Changed;
-            found.reason =
-                Some(format!("the committed count is out of date; `{BASELINE_COMMAND}` renews it"));
+        for found in &mut findings {
+            let is_declared = found.is_for_reviewer();
+            let Some(change) = found.change_mut() else { continue };
+            // One seed does not show in which direction a count has moved.
+            change.better = Better::Neither;
+            // The file leaves zeros out, so a metric that only one side has is a count that changed like any other.
+            if change.verdict == FindingVerdict::Missing && !is_declared {
+                change.verdict = FindingVerdict::Changed;
+                found.reason =
+                    Some(format!("the committed count is out of date; `{BASELINE_COMMAND}` renews it"));
+            }
         }
-        // One seed does not show in which direction a count has moved.
-        findings.iter_mut().for_each(|found| found.better = Better::Neither);
         self.withdraw_unrepeated(&mut findings, &counts);
         notes.extend(counts.not_simulated());
         let simulated: Vec<&String> = suite
@@ -133,7 +144,7 @@ impl Gate<'_> {
         let fine_print = describe_unsupported(&lacking.map(CountedWorkload::row).collect::<Vec<_>>())
             .into_iter()
             .collect();
-        Ok(TierReport { judged, findings, notes, fine_print, ..empty_report(Tier::Exact) })
+        Ok(TierReport { judged, findings, notes, fine_print, ..TierReport::new(Tier::Exact) })
     }
 
     /// Withdraws a protocol's differences if all are on the heap, and this program does not repeat one of them. A hash
@@ -143,7 +154,7 @@ impl Gate<'_> {
             let changed: Vec<&mut Finding> = findings
                 .iter_mut()
                 .filter(|found| {
-                    found.verdict == FindingVerdict::Changed && is_row_of(&found.row, &protocol.name)
+                    found.verdict() == FindingVerdict::Changed && is_row_of(&found.row, &protocol.name)
                 })
                 .collect();
             let varies = |one: &CountedWorkload| {
@@ -155,9 +166,12 @@ impl Gate<'_> {
             };
             let mut rows =
                 counts.workloads.iter().filter(|one| changed.iter().any(|found| found.row == one.row()));
-            if changed.iter().all(|found| found.metric.as_ref().is_some_and(is_of_heap)) && rows.any(varies) {
+            if changed.iter().all(|found| found.metric().is_some_and(is_of_heap)) && rows.any(varies) {
                 for found in changed {
-                    found.verdict = FindingVerdict::Inconclusive;
+                    found
+                        .change_mut()
+                        .into_iter()
+                        .for_each(|change| change.verdict = FindingVerdict::Inconclusive);
                     found.effect = VerdictEffect::Warn;
                     found.reason = Some("this program does not repeat its counts of the heap".into());
                 }
@@ -241,37 +255,22 @@ pub(crate) fn is_row_of(row: &str, protocol: &str) -> bool {
 /// Returns the findings for rows that violated a guarantee or did not complete. Runs in virtual time do not fail by
 /// chance.
 fn failure_findings(counted: &Counts, policy: &Policy) -> Vec<Finding> {
-    let finding = |row: &ScenarioResult, verdict, reason: String| {
-        let ruling = policy.ruling(Tier::Exact, &row_of(row), "");
-        Finding { verdict, reason: Some(reason), ..Finding::about(&row_of(row), ruling.effect) }
-    };
-    let of = |row: &ScenarioResult| match &row.outcome {
-        Outcome::Unsafe => {
-            let found = finding(row, FindingVerdict::Unsafe, row.safety.violations.join("; "));
-            Some(Finding { effect: policy.safety.effect, ..found })
-        }
-        Outcome::Failed { reason } => {
-            Some(finding(row, FindingVerdict::Missing, format!("it failed: {reason}")))
-        }
-        Outcome::Interrupted => Some(finding(row, FindingVerdict::Missing, "it was interrupted".into())),
-        Outcome::Completed => None,
-    };
-    let ran = |row: &&ScenarioResult| row.exact.as_ref().is_none_or(|exact| exact.not_simulated.is_none());
-    let of_workload = |one: &CountedWorkload| {
-        let (verdict, reason) = one.failure()?;
-        let effect = match verdict {
-            FindingVerdict::Unsafe => policy.safety.effect,
-            _ => policy.ruling(Tier::Exact, &one.row(), "").effect,
+    let of_row = |row: &ScenarioResult| {
+        let failure = match &row.outcome {
+            Outcome::Unsafe => (Fact::Violation(None), row.safety.violations.join("; ")),
+            Outcome::Failed { reason } => (Fact::Failure, format!("it failed: {reason}")),
+            Outcome::Interrupted => (Fact::Omitted(Omission::Interrupted), "it was interrupted".into()),
+            Outcome::Completed => return None,
         };
-        Some(Finding { verdict, reason: Some(reason), ..Finding::about(&one.row(), effect) })
+        Some((row_of(row), failure))
     };
-    counted
+    let ran = counted
         .rows
         .iter()
-        .filter(ran)
-        .filter_map(of)
-        .chain(counted.workloads.iter().filter_map(of_workload))
-        .collect()
+        .filter(|row| row.exact.as_ref().is_none_or(|exact| exact.not_simulated.is_none()));
+    let of_workloads = counted.workloads.iter().filter_map(|one| Some((one.row(), one.failure()?)));
+    let all = ran.filter_map(of_row).chain(of_workloads);
+    all.map(|(row, (fact, reason))| row_finding(Tier::Exact, &row, fact, &reason, policy)).collect()
 }
 
 fn unit_and_direction(counted: &Counts, row: &str, metric: &str) -> Option<UnitAndDirection> {
@@ -287,6 +286,7 @@ pub(crate) fn judge_counts(
     reference: &ExactValues,
     committed: bool,
     base_committed: Option<&ExactValues>,
+    has_failed_before: impl Fn(&str) -> bool,
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
     let now = counted.values();
@@ -295,10 +295,8 @@ pub(crate) fn judge_counts(
         |row: &str, metric: &str| unit_of_count(metric).or_else(|| unit_and_direction(counted, row, metric));
     let mut findings = failure_findings(counted, policy);
     for finding in &mut findings {
-        let is_failure = finding.verdict == FindingVerdict::Missing;
-        if is_failure && was_never_counted(&finding.row, reference) {
-            finding.verdict = FindingVerdict::New;
-            finding.effect = VerdictEffect::Warn;
+        if finding.fact == Fact::Failure && has_failed_before(&finding.row) {
+            *finding = finding.clone().excused(Excuse::Known);
         }
     }
     let broken: Vec<RowName> = findings.iter().map(|finding| finding.row.clone()).collect();
@@ -318,19 +316,14 @@ pub(crate) fn judge_counts(
         findings.extend(declared.into_iter().map(|finding| {
             let what = match has_task_changed(before, reference, &finding.row) {
                 true => "the change edits both the scenario and its committed counts",
-                false if finding.verdict == FindingVerdict::Missing => {
+                false if finding.verdict() == FindingVerdict::Missing => {
                     "the change removes it from the committed counts"
                 }
                 false => "the committed count changes too",
             };
-            let reason = Some(format!("{what}: the reviewer decides"));
-            Finding {
-                topic: Topic::Record,
-                verdict: FindingVerdict::Declared,
-                effect: VerdictEffect::Warn,
-                reason,
-                ..finding
-            }
+            let drift = finding.change().cloned().map_or(Drift::Row, Drift::Count);
+            Finding::new(finding.row, Fact::Outdated(drift), finding.effect)
+                .excused(Excuse::Declared(what.into()))
         }));
     }
     (judged, findings)
@@ -360,7 +353,15 @@ mod tests {
         let effect = |committed: &str| {
             let rows =
                 BTreeMap::from([(committed.to_string(), BTreeMap::from([("messages".to_string(), 1.0)]))]);
-            let (_, findings) = judge_counts(&counted, &rows.into(), true, None, &Policy::shipped().unwrap());
+            let rows = rows.into();
+            let (_, findings) = judge_counts(
+                &counted,
+                &rows,
+                true,
+                None,
+                |row| was_never_counted(row, &rows),
+                &Policy::shipped().unwrap(),
+            );
             findings.into_iter().find(|finding| finding.row == own).unwrap().effect
         };
         assert_eq!(

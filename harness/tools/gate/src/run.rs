@@ -3,12 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use consensus_bench_compare::stages::allow_trades;
 use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_load::interrupt;
 use consensus_bench_owned::Temporary;
-use consensus_bench_process::exit::EXIT_BASELINE;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::job::Limits;
 use consensus_bench_run::suite::Suite;
@@ -25,11 +23,13 @@ use crate::options::{BASE, GateOptions, HEAD};
 use crate::record::{EXACT_PATH, has_no_counts};
 use crate::schedule_files::hang_finding;
 use crate::sides::{BuiltPrograms, Checkouts, io_error};
-use crate::tiers::{Gate, empty_report, is_certain_violation, not_run, unfinished};
+use crate::source::SourceError;
+use crate::source::cargo::first_error;
+use crate::tiers::Gate;
 use consensus_bench_compare::policy::{PolicyError, metric_names, project_folder};
 use consensus_bench_compare::verdict::{
-    GateVerdict, Report, SideDescription, Tier, TierReport, TierStatus, VerdictEffect, gate_verdict,
-    same_program_finding, split_row, with_verdict_required,
+    Fact, Finding, Objection, Omission, Report, SOURCES_ROW, Scope, SideDescription, Tier, TierReport,
+    VerdictEffect, split_row,
 };
 
 const UNBUILT_REASON: &str = "the sources have changed, but the head's program is the base's; if the change needs a cargo feature, add \
@@ -75,68 +75,67 @@ fn run_tiers(
     let mut gate = Gate::with_sides(suite, store, &strict, sides);
     let of_base = gate.sides.commits.file_before_change(accepted::FILE);
     gate.accepted = Acceptances::read(&project_folder(store), of_base.as_deref(), &names)?;
+    if gate.tolerates_known() && gate.sides.commits.base.is_some() {
+        gate.accepted.leave_kinds_to_base();
+    }
     gate.all_protocols = names.iter().map(ToString::to_string).collect();
     gate.sides.notes.append(&mut gate.accepted.notes);
     gate.restrict_to_reached();
     gate.sides.notes.extend(options.policy.ignored_placement_notes());
     gate.sides.notes.extend(options.policy.note_on_dropped_rules(&options.tiers));
-    let mut tiers = Vec::new();
     let is_same_code = gate.is_same_code();
     for &tier in &options.tiers {
-        if let Some(reason) = reason_to_skip(tier, &tiers, is_same_code).filter(|_| !options.tiers_named) {
-            tiers.push(not_run(tier, reason, false));
+        if let Some((omission, reason)) =
+            reason_to_skip(tier, &gate.earlier, is_same_code).filter(|_| !options.tiers_named)
+        {
+            gate.earlier.push(TierReport::new(tier).omitted(omission, reason));
             continue;
         }
         progress(tier.name());
         let started = Instant::now();
         let built_for = gate.time.building;
-        let ended = gate.run_tier(tier, &progress);
-        // A step that Ctrl-C interrupted must not be reported as a missing row or a failed build.
-        if interrupt::requested() {
-            let mut findings = ended.map(|report| report.findings).unwrap_or_default();
-            findings.retain(is_certain_violation);
-            let report = TierReport { judged: findings.len(), findings, ..empty_report(tier) };
-            tiers.push(unfinished(report, "interrupted"));
-            match gate_verdict(&tiers) {
-                GateVerdict::Unsafe => break,
-                _ => return Err(GateError::Interrupted),
-            }
-        }
-        let report = match ended {
-            Err(error) if options.tiers.len() > 1 || !options.policy.runs(tier) => {
-                failure_report(tier, &error)
+        let report = match gate.run_tier(tier, &progress) {
+            Err(error) if options.tiers.len() > 1 || !options.policy.runs(tier) || interrupt::requested() => {
+                TierReport::new(tier).omitted(error.omission(), error.to_string())
             }
             ended => ended?,
         };
         let seconds = started.elapsed().saturating_sub(gate.time.building - built_for).as_secs_f64();
-        tiers.push(TierReport { seconds, ..declared::excuse(report, &strict.policy, &options.policy) });
-        allow_trades(&mut tiers, &strict.policy);
+        gate.end_tier(TierReport { seconds, ..declared::excuse(report, &strict.policy, &options.policy) });
+        if interrupt::requested() {
+            break;
+        }
     }
+    let mut tiers = std::mem::take(&mut gate.earlier);
     if let Some(first) = tiers.first_mut() {
         first.findings.extend(edits);
     }
     if let Some(of_costs) = tiers.iter_mut().find(|one| !matches!(one.tier, Tier::Safety | Tier::Targets))
         && gate.sides.has_unbuilt_change()
     {
-        of_costs.findings.push(same_program_finding(UNBUILT_REASON.into()));
+        of_costs.findings.push(Finding::omitted(SOURCES_ROW, Omission::SameProgram, UNBUILT_REASON));
     }
     if let seconds @ 1.. = gate.time.building.as_secs() {
         gate.sides.notes.push(format!(
             "the builds took {seconds} s, which count neither in the tiers' times nor in their limit"
         ));
     }
-    if is_same_code && gate_verdict(&tiers) == GateVerdict::Unsafe {
+    if is_same_code && Objection::of_tiers(&tiers).contains(&Objection::Violation) {
         gate.sides
             .notes
             .push("only comments and documents have changed, so the base has this violation too".into());
     }
     gate.note_rules_without_effect(&tiers);
-    let (mut advice, entry) = gate.accepted.advice(&tiers, &names);
-    advice.extend(gate.sides.note_on_folder());
+    let (mut advice, acceptance) = gate.accepted.advice(&tiers, &names);
+    let folder = gate.sides.folder_of_commands();
+    advice.extend(
+        folder.iter().map(|folder| format!("The paths and the other commands above start at {folder}.")),
+    );
+    let edits = gate.edits();
     let commits = &gate.sides.commits;
     let report =
         gate_report(options, tiers, commits.describe_base(), commits.describe_head(), gate.sides.notes);
-    Ok(Report { advice, entry, ..report })
+    Ok(Report { advice, acceptance, folder, edits, ..report })
 }
 
 /// Returns the report of a gate that ends because a replica hangs. It blocks regardless of the policy, because nothing
@@ -154,22 +153,49 @@ pub(crate) fn hang_report(
         vec!["a hanging replica cannot be stopped, so the gate exited and has no other results".into()];
     gate_report(
         options,
-        vec![TierReport { judged: 1, findings, ..empty_report(Tier::Safety) }],
+        vec![TierReport { judged: 1, findings, ..TierReport::new(Tier::Safety) }],
         base,
         head,
         notes,
     )
 }
 
+/// Returns the report of a gate that an error has ended. A head that does not build is blocked, with the compiler's first error.
+pub(crate) fn error_report(error: &GateError, options: &GateOptions, commit: Option<String>) -> Report {
+    let tier = TierReport::new(options.tiers.first().copied().unwrap_or(Tier::Safety));
+    let tier = match error {
+        GateError::Source(SourceError::Build { name, output }) if name == HEAD => {
+            let finding =
+                Finding::new(SOURCES_ROW, Fact::Failure, VerdictEffect::Block).because(first_error(output));
+            TierReport { findings: vec![finding], ..tier }.omitted(Omission::Error, first_error(output))
+        }
+        error => tier.omitted(error.omission(), error.to_string()),
+    };
+    let head = SideDescription { name: HEAD.into(), commit };
+    gate_report(options, vec![tier], options.base.clone().map(SideDescription::named), head, Vec::new())
+}
+
 /// Returns the reason why a tier need not run, or `None` if it must. A cost that blocks does not stop the tiers
-/// that judge other costs, because they may show what the change gains in return.
-fn reason_to_skip(tier: Tier, earlier: &[TierReport], is_same_code: bool) -> Option<String> {
-    let verdict = gate_verdict(earlier);
-    if verdict == GateVerdict::Unsafe || verdict == GateVerdict::Regression && tier == Tier::Targets {
-        return Some("an earlier tier blocks the change; `--tier` runs the named tiers in any case".into());
+/// that judge other costs, because they find its function, and may show what the change gains in return.
+fn reason_to_skip(
+    tier: Tier,
+    earlier: &[TierReport],
+    is_same_code: bool,
+) -> Option<(Omission, &'static str)> {
+    match Objection::of_tiers(earlier).first() {
+        Some(objection @ (Objection::Violation | Objection::Loss))
+            if *objection == Objection::Violation || tier == Tier::Targets =>
+        {
+            Some((
+                Omission::Settled,
+                "an earlier tier blocks the change; `--tier` runs the named tiers in any case",
+            ))
+        }
+        _ if is_same_code && !matches!(tier, Tier::Safety | Tier::Exact) => {
+            Some((Omission::Unreached, "only comments and documents have changed"))
+        }
+        _ => None,
     }
-    let is_measured = !matches!(tier, Tier::Safety | Tier::Exact);
-    (is_same_code && is_measured).then(|| "only comments and documents have changed".into())
 }
 
 /// Two programs that are already built.
@@ -212,17 +238,16 @@ pub fn judge_built(
     let names: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
     let mut gate = Gate::from_programs(suite, store, options, built);
     gate.reached = Some(names.iter().map(ToString::to_string).collect());
-    let mut tiers = Vec::new();
     for &tier in &options.tiers {
         let started = Instant::now();
         let report = gate.run_tier(tier, &progress)?;
-        tiers.push(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
+        gate.end_tier(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
     }
-    allow_trades(&mut tiers, &options.policy);
-    let (advice, entry) = gate.accepted.advice(&tiers, &names);
+    let tiers = gate.earlier;
+    let (advice, acceptance) = gate.accepted.advice(&tiers, &names);
     let report =
         gate_report(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes);
-    Ok(Report { advice, entry, ..report })
+    Ok(Report { advice, acceptance, ..report })
 }
 
 fn gate_report(
@@ -232,13 +257,12 @@ fn gate_report(
     head: SideDescription,
     notes: Vec<String>,
 ) -> Report {
-    // A gate that judged nothing must not pass.
-    let tiers = match tiers.iter().any(|tier| tier.judged > 0) {
-        true => tiers,
-        false => tiers.into_iter().map(with_verdict_required).collect(),
-    };
-    Report { notes, reproduce: options.reproduce.clone(), ..Report::new(base, head, tiers) }
-        .with_own_commands()
+    let report =
+        Report { notes, reproduce: options.reproduce.clone(), ..Report::new(Scope::Gate, base, head, tiers) };
+    // If the gate has judged nothing at all, each tier says why.
+    let is_idle =
+        report.tiers.iter().all(|tier| tier.judged == 0) && Objection::of_tiers(&report.tiers).is_empty();
+    if is_idle { report.relied_on() } else { report }.with_own_commands()
 }
 
 /// Refuses a policy with unknown names. This runs before minutes of judging, and before unselected protocols are
@@ -304,9 +328,4 @@ fn has_reproducible_counts(work: &Work) -> bool {
         Work::Exact(plan) => !plan.costs.is_calibrated(),
         work => work.is_virtual(),
     }
-}
-
-fn failure_report(tier: Tier, error: &GateError) -> TierReport {
-    let of_baseline = error.exit_code() == EXIT_BASELINE;
-    TierReport { status: TierStatus::Failed { reason: error.to_string(), of_baseline }, ..empty_report(tier) }
 }

@@ -19,10 +19,10 @@ use crate::batch::{Batch, BatchResult, run_schedules};
 use crate::error::GateError;
 use crate::known::{Kind, KnownFailures};
 use crate::schedule_files::{SafetyResults, keep_last_stories, replay_committed};
-use crate::tiers::{Gate, UNREACHED_REASON, empty_report, is_certain_violation, not_run, unfinished};
+use crate::tiers::{Gate, UNREACHED_REASON, is_certain_violation};
 use consensus_bench_compare::policy::{SafetyPolicy, Shard};
 use consensus_bench_compare::verdict::{
-    Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect,
+    Excuse, Fact, Finding, Omission, Tier, TierReport, TierStatus, VerdictEffect,
 };
 
 impl Gate<'_> {
@@ -30,7 +30,7 @@ impl Gate<'_> {
         let policy = &self.options.policy.safety;
         if policy.schedules == 0 {
             let reason = "the policy requests no fault schedules: `[safety]` has `schedules = 0`";
-            return Ok(not_run(Tier::Safety, reason.into(), false));
+            return Ok(TierReport::new(Tier::Safety).omitted(Omission::TurnedOff, reason));
         }
         let mut found = SafetyResults::default();
         let ended = stoppable(None, || self.run_files_and_seeds(&mut found, progress));
@@ -40,9 +40,9 @@ impl Gate<'_> {
         match ended {
             Ok(Ok(None)) => Ok(report),
             Ok(Ok(Some(status))) => Ok(TierReport { status, ..report }),
-            Ok(Err(error)) if has_violation => Ok(unfinished(report, error)),
+            Ok(Err(error)) if has_violation => Ok(report.omitted(Omission::Error, error.to_string())),
             Ok(Err(error)) => Err(error.into()),
-            Err(_) => Ok(unfinished(report, "interrupted")),
+            Err(_) => Ok(report.omitted(Omission::Interrupted, "interrupted")),
         }
     }
 
@@ -72,10 +72,10 @@ impl Gate<'_> {
         if let Err(reason) =
             replay_committed(self.suite, self.store, is_asked_for, is_known, policy.effect, found)
         {
-            return Ok(Some(TierStatus::Failed { reason, of_baseline: false }));
+            return Ok(Some(TierStatus::Omitted(Omission::Error, reason)));
         }
         if reached.is_empty() && found.judged == 0 {
-            return Ok(Some(TierStatus::NotRun { reason: UNREACHED_REASON.into(), forbidden: false }));
+            return Ok(Some(TierStatus::Omitted(Omission::Unreached, UNREACHED_REASON.into())));
         }
         let folder = self.store.home.join(FINDINGS);
         let mut seeds = SeedRunner { policy, shard, accepted: &self.accepted, folder: Some(&folder), base };
@@ -110,16 +110,12 @@ fn describe_coverage_gaps(protocols: &[&Registration]) -> Option<String> {
 /// Builds the tier's report. A cut-off schedule is no violation, but fails the tier, so that a change that causes a
 /// message storm does not pass.
 fn safety_report(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierReport {
-    let is_open = |found: &&Finding| {
-        found.verdict == FindingVerdict::Inconclusive && found.effect == VerdictEffect::Block
-    };
-    let status = match findings.iter().find(is_open) {
-        Some(open) => {
-            TierStatus::Failed { reason: open.reason.clone().unwrap_or_default(), of_baseline: false }
-        }
-        None => TierStatus::Ran,
-    };
-    TierReport { status, judged, findings, notes, ..empty_report(Tier::Safety) }
+    let open =
+        findings.iter().find(|found| found.omission().is_some() && found.effect == VerdictEffect::Block);
+    let status = open.map_or(TierStatus::Ran, |open| {
+        TierStatus::Omitted(Omission::Error, open.reason.clone().unwrap_or_default())
+    });
+    TierReport { status, judged, findings, notes, ..TierReport::new(Tier::Safety) }
 }
 
 /// The seeds of one run of the tier.
@@ -139,6 +135,10 @@ struct SeedRunner<'a, 'c> {
 struct Knowledge {
     failures: KnownFailures,
     kinds_of_base: BTreeSet<Kind>,
+    /// Whether the change adds the protocol. All its batches then run, so that one entry can accept all kinds of its failures.
+    is_added: bool,
+    /// The number of seeds whose failures are accepted.
+    accepted: u64,
 }
 
 impl SeedRunner<'_, '_> {
@@ -189,22 +189,21 @@ impl SeedRunner<'_, '_> {
             let batch = self.shard.map_or(batch, |shard| batch.for_shard(shard));
             let explored = self.run(batch, registration, &mut known, findings, progress)?;
             schedules += explored.schedules;
-            if !explored.findings.is_empty() {
+            if !explored.findings.is_empty() && !known.is_added {
                 break;
             }
         }
-        let Some(reason) = known.failures.describe(schedules) else { return Ok(schedules) };
         let name = &registration.name;
-        if !known.failures.has_a_pass_among(schedules) {
+        let of_known = known.failures.describe(schedules);
+        if (of_known.is_some() || known.accepted > 0)
+            && !known.failures.has_a_pass_among(schedules.saturating_sub(known.accepted))
+        {
             let reason =
                 format!("{name} passes no schedule, so a new bug could not show: repair the known one first");
             findings.push(without_verdict(name, reason, self.policy.effect));
         }
-        findings.push(Finding {
-            verdict: FindingVerdict::Unsafe,
-            reason: Some(reason),
-            ..Finding::about(&format!("safety/{name}"), VerdictEffect::Warn)
-        });
+        let violation = Finding::new(format!("safety/{name}"), Fact::Violation(None), VerdictEffect::Warn);
+        findings.extend(of_known.map(|reason| violation.because(reason).excused(Excuse::Known)));
         Ok(schedules)
     }
 
@@ -222,6 +221,7 @@ impl SeedRunner<'_, '_> {
         let accepted = self.accepted;
         // A group may be asked for twice: up to the first finding, and then for the comparison with the base.
         let mut done = BTreeMap::<_, BatchResult>::new();
+        let mut excused = Vec::new();
         let mut explore = |asked: Schedules| {
             if let Some(explored) = done.get(&(asked.first_seed, asked.count)) {
                 return Ok(explored.clone());
@@ -229,8 +229,8 @@ impl SeedRunner<'_, '_> {
             let mut explored = run_schedules(registration, &asked, batch.series)?;
             explored.findings.retain(|found| {
                 let finding = batch.finding(name, found, effect);
-                let excused = finding.filter(|one| accepted.excuse_for(Tier::Safety, one).is_some());
-                excused.map(|excused| findings.push(excused)).is_none()
+                let finding = finding.filter(|one| accepted.excuse_for(Tier::Safety, one).is_some());
+                finding.map(|finding| excused.push(finding)).is_none()
             });
             done.insert((asked.first_seed, asked.count), explored.clone());
             Ok::<_, ExploreError>(explored)
@@ -257,7 +257,7 @@ impl SeedRunner<'_, '_> {
             }
             match base.compare(batch, name, &all, &mut known.kinds_of_base, progress) {
                 Ok(Comparison::Known { head, base }) => {
-                    known.failures.add(&head, base.as_ref(), |seed| batch.row_and_command(name, seed).1);
+                    known.failures.add(&head, &base, |seed| batch.row_and_command(name, seed).1);
                     explored = BatchResult { schedules: ran, ..BatchResult::default() };
                 }
                 Ok(Comparison::New(blame)) => {
@@ -265,6 +265,11 @@ impl SeedRunner<'_, '_> {
                     all.undecided.retain(|seed| blame.seeds.contains(seed));
                     explored = all;
                     why_new = Some(blame.reason);
+                }
+                Ok(Comparison::NoBase) => {
+                    explored = all;
+                    known.is_added = true;
+                    why_new = Some("the base has no such protocol".into());
                 }
                 Err(why) => {
                     why_new = Some(format!(
@@ -274,8 +279,13 @@ impl SeedRunner<'_, '_> {
                 }
             }
         }
+        known.accepted += excused.len() as u64;
+        findings.append(&mut excused);
         let mut found = batch.findings(name, &explored, effect).into_iter();
-        if let Some((first, folder)) = explored.findings.first().zip(self.folder) {
+        let is_told = findings
+            .iter()
+            .any(|one| one.row.protocol() == name && one.schedule().is_some_and(|one| one.remark.is_some()));
+        if let Some((first, folder)) = explored.findings.first().zip(self.folder).filter(|_| !is_told) {
             progress(&format!("safety/{name}: shrinking seed {}", first.seed));
             let explained = found.next().map(|one| batch.explain(one, registration, first.seed, folder));
             findings.extend(explained.map(|one| with_remark(one, why_new)));
@@ -292,8 +302,7 @@ impl SeedRunner<'_, '_> {
 
 /// Returns the finding of a protocol whose schedules allow no verdict. It fails the tier if `effect` blocks.
 fn without_verdict(protocol: &str, reason: String, effect: VerdictEffect) -> Finding {
-    let about = Finding::about(&format!("safety/{protocol}"), effect);
-    Finding { verdict: FindingVerdict::Inconclusive, reason: Some(reason), ..about }
+    Finding::new(format!("safety/{protocol}"), Fact::Omitted(Omission::Error), effect).because(reason)
 }
 
 /// Returns whether a host has ended a schedule, because the library did something that it can't simulate.
@@ -303,25 +312,22 @@ fn is_not_simulated(violation: &&Violation) -> bool {
 
 /// Adds a remark on the base to a finding's schedule.
 fn with_remark(mut finding: Finding, remark: Option<String>) -> Finding {
-    finding.schedule.get_or_insert_default().remark = remark;
+    finding.schedule_mut().into_iter().for_each(|schedule| schedule.remark = remark.clone());
     finding
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use consensus_bench_compare::verdict::{GateVerdict, gate_verdict};
+    use consensus_bench_compare::verdict::Objection;
 
     #[test]
     fn a_schedule_that_was_cut_off_is_neither_a_pass_nor_a_violation() {
         let verdict = |effect| {
-            let open = Finding {
-                verdict: FindingVerdict::Inconclusive,
-                ..Finding::about("safety/a/seed=1", effect)
-            };
-            gate_verdict(&[safety_report(99, vec![open], Vec::new())])
+            let open = without_verdict("a", "it was cut off".into(), effect);
+            Objection::of_tiers(&[safety_report(99, vec![open], Vec::new())]).pop()
         };
-        assert_eq!(verdict(VerdictEffect::Block), GateVerdict::ToolFailure);
-        assert_eq!(verdict(VerdictEffect::Warn), GateVerdict::Pass);
+        assert_eq!(verdict(VerdictEffect::Block), Some(Objection::Unfinished));
+        assert_eq!(verdict(VerdictEffect::Warn), None);
     }
 }

@@ -16,9 +16,10 @@ use consensus_bench_run::{stoppable, uninterrupted};
 use consensus_bench_store::Store;
 
 use crate::accepted::violation_of;
-use crate::tiers::{as_known, is_certain_violation};
+use crate::panic_places::kind_of;
+use crate::tiers::is_certain_violation;
 use consensus_bench_compare::policy::project_folder;
-use consensus_bench_compare::verdict::{FailingSchedule, Finding, FindingVerdict, Harm, VerdictEffect};
+use consensus_bench_compare::verdict::{Excuse, Fact, FailingSchedule, Finding, Harm, VerdictEffect};
 
 /// The folder of a project's committed schedules.
 const FOLDER: &str = "ci/schedules";
@@ -53,10 +54,13 @@ pub(crate) fn replay_committed(
         let shown = path.strip_prefix(&here).unwrap_or(path).to_string_lossy();
         let name = &case.protocol;
         let Ok(registration) = suite.get(name) else {
-            match is_asked_for(name) {
-                true => replayed.notes.push(format!("{shown} was not run: there is no protocol {name}")),
-                false => drop(others.insert(printable(name))),
+            if is_asked_for(name) {
+                return Err(printable(&format!(
+                    "{shown} can't run, because there is no protocol {name}: correct its line `protocol` or remove it, or name the \
+                     protocols of this suite with `--protocol`"
+                )));
             }
+            others.insert(printable(name));
             continue;
         };
         let explained = case.run(registration).map_err(|error| format!("{shown}: {error}"))?;
@@ -79,7 +83,7 @@ pub(crate) fn replay_committed(
             false
         });
         replayed.findings.push(if is_known {
-            as_known(found)
+            found.excused(Excuse::Known)
         } else {
             with_story(found, name, &explained, Vec::new())
         });
@@ -96,9 +100,10 @@ pub(crate) fn replay_committed(
 pub(crate) fn keep_last_stories(findings: &mut [Finding], is_new: impl Fn(&Finding) -> bool) {
     let mut told = BTreeSet::new();
     for finding in findings.iter_mut().rev().filter(|one| is_new(one)) {
-        if let Some(schedule) = &mut finding.schedule
+        let protocol = finding.row.protocol().to_string();
+        if let Some(schedule) = finding.schedule_mut()
             && !schedule.story.is_empty()
-            && !told.insert(finding.row.protocol())
+            && !told.insert(protocol)
         {
             schedule.story.clear();
         }
@@ -142,16 +147,16 @@ pub(crate) fn violation_finding(
         Promise::Liveness => Harm::Stall,
         _ => Harm::Violation,
     };
-    Some(Finding {
-        verdict: FindingVerdict::Unsafe,
-        reason: Some(format!("{promise}: {what}{later}")),
-        schedule: Some(FailingSchedule {
-            harm,
-            repeat: Some(format!("`cargo consensus-bench {command}`")),
-            ..FailingSchedule::default()
-        }),
-        ..Finding::about(row, effect)
-    })
+    let schedule = FailingSchedule {
+        harm,
+        kinds: violations.iter().map(kind_of).collect(),
+        repeat: Some(format!("cargo consensus-bench {command}")),
+        ..FailingSchedule::default()
+    };
+    Some(
+        Finding::new(row, Fact::Violation(Some(schedule)), effect)
+            .because(format!("{promise}: {what}{later}")),
+    )
 }
 
 /// Shrinks the schedule of the search's first seed, writes its files into a folder, and adds its story to the finding.
@@ -201,12 +206,14 @@ pub(crate) fn hang_finding(hang: &Hang, folder: &Path, effect: VerdictEffect) ->
         Ok(path) => describe_files(&path, None),
         Err(error) => vec![format!("its schedule was not written: {error}")],
     };
-    let finding = violation_finding(
+    let mut finding = violation_finding(
         &format!("safety/{name}/{}", hang.case.seed_label()),
         std::slice::from_ref(&hang.violation),
         &command,
         effect,
     )?;
+    // A hang ends the gate, so no entry can accept it.
+    finding.schedule_mut()?.kinds.clear();
     Some(with_lines(finding, [vec![format!("{name} failed: {}.", hang.violation.what)], files].concat()))
 }
 
@@ -232,6 +239,6 @@ fn with_story(finding: Finding, protocol: &str, explained: &Explained, files: Ve
 }
 
 fn with_lines(mut finding: Finding, lines: Vec<String>) -> Finding {
-    finding.schedule.get_or_insert_default().story = lines;
+    finding.schedule_mut().into_iter().for_each(|schedule| schedule.story = lines.clone());
     finding
 }

@@ -7,7 +7,6 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use consensus_bench_data::escape::as_typed;
 use consensus_bench_load::interrupt;
 use consensus_bench_owned::{Temporary, remove_leftovers};
 use consensus_bench_process::caller::folder_of_caller;
@@ -120,17 +119,10 @@ impl<'a> Checkouts<'a> {
         self.store.home.join(FOLDER).join(BASE)
     }
 
-    /// Returns a note on the folder in which to run the report's commands, unless that is the top of the repository.
-    pub(crate) fn note_on_folder(&self) -> Option<String> {
-        let folder = self.commits.both().map(|(_, head)| head.repository.place_of(&folder_of_caller()));
-        let folder = folder.filter(|folder| !folder.as_os_str().is_empty());
-        let note = |folder: PathBuf| {
-            format!(
-                "run `cd {}` before the commands in this report",
-                as_typed(&format!("./{}", folder.display()))
-            )
-        };
-        folder.map(note)
+    /// Returns the folder in which the report's commands run, unless that is the top of the repository.
+    pub(crate) fn folder_of_commands(&self) -> Option<String> {
+        let folder = self.commits.both()?.1.repository.place_of(&folder_of_caller());
+        (!folder.as_os_str().is_empty()).then(|| format!("./{}", folder.display()))
     }
 
     /// Returns how a side is built, which its own policy says.

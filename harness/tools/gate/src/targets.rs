@@ -16,23 +16,28 @@ use consensus_bench_run::job::Limits;
 use crate::counting::runnable_scenarios;
 use crate::error::GateError;
 use crate::sides::io_error;
-use crate::tiers::{Gate, empty_report, not_run, status_after_skipping};
+use crate::tiers::{Gate, status_after_skipping};
 use consensus_bench_compare::policy::Policy;
-use consensus_bench_compare::verdict::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
+use consensus_bench_compare::verdict::{
+    Change, Fact, Finding, FindingVerdict, Omission, Tier, TierReport, VerdictEffect,
+};
 
 impl Gate<'_> {
     pub(crate) fn targets(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
-        let nothing = |reason: String| Ok(not_run(Tier::Targets, reason, false));
+        let nothing = |omission, reason: String| Ok(TierReport::new(Tier::Targets).omitted(omission, reason));
         let scenarios = policy.scenarios_named(&policy.targets.scenarios)?;
         if scenarios.is_empty() {
-            return nothing("the policy names no scenario: `[targets]` has an empty `scenarios`".into());
+            return nothing(
+                Omission::TurnedOff,
+                "the policy names no scenario: `[targets]` has an empty `scenarios`".into(),
+            );
         }
         let named = &policy.targets.protocols;
         let protocols: Vec<String> = named.iter().filter(|name| self.is_reached(name)).cloned().collect();
         if protocols.is_empty() && !named.is_empty() {
             let how = if self.reached.is_some() { "is reached by the change" } else { "was selected" };
-            return nothing(format!("none of {} {how}", named.join(", ")));
+            return nothing(Omission::Unreached, format!("none of {} {how}", named.join(", ")));
         }
         let suite =
             self.suite.select(self.reached.as_ref().filter(|_| named.is_empty()).unwrap_or(&protocols))?;
@@ -45,10 +50,13 @@ impl Gate<'_> {
             refusal.is_none()
         });
         if jobs.is_empty() && !notes.is_empty() {
-            return nothing(notes.join("; "));
+            return nothing(Omission::Unsupported, notes.join("; "));
         }
         if !jobs.iter().any(|job| policy.has_target(&job.id())) {
-            return nothing("no rule of the policy sets a target for the scenarios that run".into());
+            return nothing(
+                Omission::TurnedOff,
+                "no rule of the policy sets a target for the scenarios that run".into(),
+            );
         }
         let folder = Temporary::folder().map_err(|source| io_error("folder for logs", source))?;
         let mut results = Vec::new();
@@ -84,7 +92,7 @@ impl Gate<'_> {
             judged,
             findings,
             notes,
-            ..empty_report(Tier::Targets)
+            ..TierReport::new(Tier::Targets)
         })
     }
 }
@@ -111,12 +119,12 @@ pub(crate) fn judge_targets(rows: &[ScenarioResult], policy: &Policy) -> (usize,
 
 fn unmeasured_row_finding(row: &str, result: &ScenarioResult, reason: String, policy: &Policy) -> Finding {
     let effect = policy.ruling(Tier::Targets, row, "").effect;
-    let (verdict, effect) = match result.outcome {
-        Outcome::Unsafe => (FindingVerdict::Unsafe, policy.safety.effect),
-        Outcome::Failed { .. } | Outcome::Interrupted => (FindingVerdict::Missing, effect),
-        Outcome::Completed => (FindingVerdict::Inconclusive, effect),
+    let (fact, effect) = match result.outcome {
+        Outcome::Unsafe => (Fact::Violation(None), policy.safety.effect),
+        Outcome::Failed { .. } => (Fact::Failure, effect),
+        Outcome::Interrupted | Outcome::Completed => (Fact::Omitted(Omission::Error), effect),
     };
-    Finding { verdict, reason: Some(reason), ..Finding::about(row, effect) }
+    Finding::new(row, fact, effect).because(reason)
 }
 
 fn missing_metric_finding(row: &str, key: &Key, policy: &Policy) -> Option<Finding> {
@@ -124,15 +132,8 @@ fn missing_metric_finding(row: &str, key: &Key, policy: &Policy) -> Option<Findi
     if ruling.effect == VerdictEffect::Ignore || !ruling.is_target() {
         return None;
     }
-    let reason = Some("this metric was not measured".to_string());
-    let about = Finding::about(row, ruling.effect);
-    Some(Finding {
-        metric: Some(key.clone()),
-        owner: ruling.owner,
-        verdict: FindingVerdict::Missing,
-        reason,
-        ..about
-    })
+    let change = Change { owner: ruling.owner, verdict: FindingVerdict::Missing, ..Change::of(key) };
+    Some(Finding::new(row, Fact::Change(change), ruling.effect).because("this metric was not measured"))
 }
 
 /// Judges a metric against its threshold. Returns `None` if it has no threshold.
@@ -156,17 +157,16 @@ fn judge(row: &str, metric: &Metric, result: &ScenarioResult, policy: &Policy) -
     };
     let disturbed = result.disturbed.join("; ");
     let disturbed = if disturbed.is_empty() { disturbed } else { format!("; disturbed: {disturbed}") };
-    Some(Finding {
-        metric: Some(metric.key.clone()),
+    let change = Change {
         unit: metric.unit.clone(),
         better: if ruling.at_most.is_some() { Better::Lower } else { Better::Higher },
         verdict,
         // There is no base value. The threshold is stated in the reason.
         head: Some(metric.value),
         owner: ruling.owner,
-        reason: Some(format!("{target}{disturbed}")),
-        ..Finding::about(row, ruling.effect)
-    })
+        ..Change::of(&metric.key)
+    };
+    Some(Finding::new(row, Fact::Change(change), ruling.effect).because(format!("{target}{disturbed}")))
 }
 
 #[cfg(test)]
@@ -202,7 +202,7 @@ mod tests {
     fn verdicts(rows: &[ScenarioResult], policy: &str) -> Vec<(String, FindingVerdict, VerdictEffect)> {
         let policy = Policy::parse(Path::new("p"), policy).unwrap();
         let reported = |finding: &Finding| {
-            (format!("{} {}", finding.row, finding.metric_name()), finding.verdict, finding.effect)
+            (format!("{} {}", finding.row, finding.metric_name()), finding.verdict(), finding.effect)
         };
         judge_targets(rows, &policy).1.iter().map(reported).collect()
     }
@@ -216,10 +216,10 @@ mod tests {
         let disturbed = ScenarioResult { disturbed: vec!["busy".into()], ..result("a", 500.0, 400.0, 600.0) };
         let policy = Policy::parse(Path::new("p"), TARGET).unwrap();
         let (_, found) = judge_targets(&[disturbed], &policy);
-        assert_eq!(found[0].verdict, FindingVerdict::Inconclusive);
+        assert_eq!(found[0].verdict(), FindingVerdict::Inconclusive);
         assert_eq!(found[0].reason.as_deref(), Some("target: at most 100 ns; disturbed: busy"));
         assert_eq!(
-            (found[0].base, found[0].head),
+            (found[0].change().unwrap().base, found[0].change().unwrap().head),
             (None, Some(500.0)),
             "a target is not a value of the base"
         );

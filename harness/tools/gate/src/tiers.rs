@@ -2,14 +2,15 @@
 //! in the module of its name.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use consensus_bench_compare::edits::EditedFile;
 pub(crate) use consensus_bench_compare::findings::status_after_skipping;
+use consensus_bench_compare::stages::allow_trades;
 use consensus_bench_compare::surveys::Surveys;
 use consensus_bench_data::exact_values::ExactValues;
+use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 
@@ -20,10 +21,8 @@ use crate::sides::{BuiltPrograms, Checkouts};
 use crate::time::TimeBudget;
 use consensus_bench_compare::policy::Policy;
 use consensus_bench_compare::verdict::{
-    Finding, FindingVerdict, Harm, RowName, Tier, TierReport, TierStatus, VerdictEffect,
-    mark_not_run_if_empty, split_row,
+    Fact, Finding, Harm, Omission, Tier, TierReport, TierStatus, split_row,
 };
-pub(crate) use consensus_bench_compare::verdict::{as_known, empty_report};
 
 /// The reason why a tier has no protocol to judge.
 pub(crate) const UNREACHED_REASON: &str = "the change reaches no protocol";
@@ -41,8 +40,8 @@ pub(crate) struct Gate<'a> {
     pub(crate) all_protocols: Vec<String>,
     pub(crate) surveys: Surveys,
     pub(crate) edits: OnceLock<Arc<[EditedFile]>>,
-    /// The rows whose failures the exact tier has not blamed on the change.
-    failing_before: BTreeSet<RowName>,
+    /// The tiers that have ended.
+    pub(crate) earlier: Vec<TierReport>,
     /// The rows and metrics that each tier has seen.
     known: BTreeMap<Tier, BTreeSet<(String, String)>>,
 }
@@ -84,7 +83,7 @@ impl<'a> Gate<'a> {
             all_protocols: Vec::new(),
             surveys: Surveys::default(),
             edits: OnceLock::new(),
-            failing_before: BTreeSet::new(),
+            earlier: Vec::new(),
             known: BTreeMap::new(),
         }
     }
@@ -131,10 +130,12 @@ impl<'a> Gate<'a> {
         progress: &(impl Fn(&str) + Sync),
     ) -> Result<TierReport, GateError> {
         if !self.options.policy.runs(tier) {
-            return Ok(not_run(tier, "the policy ignores this whole tier".into(), false));
+            return Ok(
+                TierReport::new(tier).omitted(Omission::TurnedOff, "the policy ignores this whole tier")
+            );
         }
         if self.reached.as_ref().is_some_and(Vec::is_empty) && matches!(tier, Tier::Paired | Tier::Targets) {
-            return Ok(not_run(tier, UNREACHED_REASON.into(), false));
+            return Ok(TierReport::new(tier).omitted(Omission::Unreached, UNREACHED_REASON));
         }
         let started = Instant::now();
         let left_out = self.time.excluded;
@@ -148,26 +149,32 @@ impl<'a> Gate<'a> {
         if matches!(tier, Tier::Safety | Tier::Exact) {
             self.time.excluded = left_out + started.elapsed();
         }
-        let mut report = mark_not_run_if_empty(report?);
+        let mut report = report?.not_run_if_empty();
         // These tiers read files of the working tree, and the others only the checkouts.
         if matches!(tier, Tier::Safety | Tier::Exact) && self.sides.commits.has_head_moved(self.store) {
-            report =
-                unfinished(report, "the working tree changed while this tier read it; run the gate again");
+            report = report.omitted(
+                Omission::Error,
+                "the working tree changed while this tier read it; run the gate again",
+            );
         }
-        for found in report.findings.iter_mut().filter(|found| found.metric.is_none()) {
-            match (tier, found.verdict) {
-                (Tier::Exact, FindingVerdict::Inconclusive) => {
-                    _ = self.failing_before.insert(found.row.clone())
-                }
-                (Tier::Paired, FindingVerdict::Missing) if self.failing_before.contains(&found.row) => {
-                    found.effect = VerdictEffect::Warn
-                }
-                _ => {}
-            }
-        }
+
         let is_whole = tier != Tier::Safety || self.options.policy.shard().is_none();
         self.accepted.apply(&mut report, |protocol| is_whole && self.is_reached(protocol));
         Ok(report)
+    }
+
+    /// Adds a tier that has ended. After an interrupt, it keeps only what the interrupt can't have caused.
+    pub(crate) fn end_tier(&mut self, mut report: TierReport) {
+        if interrupt::requested() {
+            report.findings.retain(|one| is_certain_violation(one) || one.is_loss());
+            report = TierReport { judged: report.findings.len(), ..report }
+                .omitted(Omission::Interrupted, "interrupted");
+        }
+        match self.earlier.iter_mut().find(|earlier| earlier.tier == report.tier) {
+            Some(earlier) => earlier.include(report),
+            None => self.earlier.push(report),
+        }
+        allow_trades(&mut self.earlier, &self.options.policy);
     }
 
     /// Builds the programs of both commits, or returns `None` without a base. Builds do not count against the time
@@ -248,7 +255,7 @@ impl<'a> Gate<'a> {
     ) -> Result<TierReport, GateError> {
         match self.options.tiers_named {
             true => Err(GateError::NothingToCompare(format!("{tier}: {reason}"))),
-            false => Ok(not_run(tier, reason, forbidden)),
+            false => Ok(TierReport::new(tier).omitted(Omission::New.unless_required(forbidden), reason)),
         }
     }
 }
@@ -259,43 +266,31 @@ pub(crate) fn is_certain_violation(finding: &Finding) -> bool {
     finding.harm().is_some_and(|harm| harm != Harm::Crash)
 }
 
-/// Returns the report of a tier that ended early, with the findings that it had by then.
-pub(crate) fn unfinished(report: TierReport, reason: impl Display) -> TierReport {
-    TierReport { status: TierStatus::Failed { reason: reason.to_string(), of_baseline: false }, ..report }
-}
-
-pub(crate) fn not_run(tier: Tier, reason: String, forbidden: bool) -> TierReport {
-    TierReport { status: TierStatus::NotRun { reason, forbidden }, ..empty_report(tier) }
-}
-
 /// Returns the report for a run that violated a guarantee. The run has no numbers, so the policy's rules on metrics
 /// cannot let it pass.
 pub(crate) fn violation_report(tier: Tier, row: &str, reason: String, policy: &Policy) -> TierReport {
-    let finding = Finding {
-        verdict: FindingVerdict::Unsafe,
-        reason: Some(reason),
-        ..Finding::about(row, policy.safety.effect)
-    };
-    TierReport { judged: 1, findings: vec![finding], ..empty_report(tier) }
+    let finding = Finding::new(row, Fact::Violation(None), policy.safety.effect).because(reason);
+    TierReport { judged: 1, findings: vec![finding], ..TierReport::new(tier) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use consensus_bench_compare::verdict::{GateVerdict, gate_verdict};
+    use consensus_bench_compare::verdict::Objection;
 
     #[test]
     fn tier_fails_without_time_for_a_blocking_row() {
         let verdict = |policy: &str, rows: &[String]| {
             let policy = Policy::parse("p".as_ref(), policy).unwrap();
-            gate_verdict(&[TierReport {
+            Objection::of_tiers(&[TierReport {
                 status: status_after_skipping(Tier::Paired, rows, &policy),
                 judged: 1,
-                ..empty_report(Tier::Paired)
+                ..TierReport::new(Tier::Paired)
             }])
+            .pop()
         };
         let rows = ["commit/a".to_string()];
-        assert_eq!(verdict("", &rows), GateVerdict::ToolFailure);
-        assert_eq!([verdict("", &[]), verdict("[paired]\neffect = 'warn'", &rows)], [GateVerdict::Pass; 2]);
+        assert_eq!(verdict("", &rows), Some(Objection::Unfinished));
+        assert_eq!([verdict("", &[]), verdict("[paired]\neffect = 'warn'", &rows)], [None; 2]);
     }
 }

@@ -5,7 +5,7 @@ use consensus_bench_data::metric::Key;
 use consensus_bench_run::workloads::{COUNTS, Costs, Workload, WorkloadOutcome};
 
 use consensus_bench_compare::committed::UnitAndDirection;
-use consensus_bench_compare::verdict::FindingVerdict;
+use consensus_bench_compare::verdict::Fact;
 
 /// A protocol's workload with its outcome.
 #[derive(Clone, Debug)]
@@ -24,14 +24,14 @@ impl CountedWorkload {
         self.workload.row(&self.protocol)
     }
 
-    /// Returns the verdict and its reason if a path failed or was unsafe. A scenario has a row that says so.
-    pub fn failure(&self) -> Option<(FindingVerdict, String)> {
+    /// Returns the fact and its reason if a path failed or was unsafe. A scenario has a row that says so.
+    pub fn failure(&self) -> Option<(Fact, String)> {
         match (&self.workload, &self.outcome) {
             (Workload::Path(_), WorkloadOutcome::Unsafe(violations)) => {
-                Some((FindingVerdict::Unsafe, violations.clone()))
+                Some((Fact::Violation(None), violations.clone()))
             }
             (Workload::Path(_), WorkloadOutcome::Failed(reason)) => {
-                Some((FindingVerdict::Missing, format!("it failed: {reason}")))
+                Some((Fact::Failure, format!("it failed: {reason}")))
             }
             _ => None,
         }

@@ -28,5 +28,5 @@ pub(crate) fn is_edited(frame: &Frame, edits: &[EditedFile]) -> bool {
 
 /// Returns whether a file has an edited function of this name. The name may lack its type, which is read from the sources.
 pub(crate) fn has_function(file: &EditedFile, name: &str) -> bool {
-    file.functions.iter().any(|one| one.name == name || without_type(&one.name) == name)
+    file.functions.iter().any(|one| one.is_called(name))
 }

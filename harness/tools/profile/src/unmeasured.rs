@@ -1,6 +1,7 @@
 //! Finds the edited functions that no workload has run. An inlined function has no symbol, so the line tables decide.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use consensus_bench_compare::edits::EditedFile;
 
 use crate::attribution::package_name;
 use crate::authors::is_benchmark_package;
+use crate::edited::files_of;
 use crate::instructions::frame_of;
 use crate::{Frame, Origin};
 
@@ -18,10 +20,26 @@ pub(crate) fn note(program: &Path, edits: &[EditedFile], runs: &[Arc<Executed>])
     let program = std::fs::read(program).ok()?;
     let mut lines = ProgramLines::of(&program);
     runs.iter().for_each(|run| drop(lines.places_of(run)));
-    describe(edits, lines.places.iter().flat_map(|(functions, _)| functions))
+    // The compiler may have folded a small function into its callers, which leaves no instruction to tell whether it has run.
+    let has_code = |file: &EditedFile, range: &RangeInclusive<usize>| {
+        lines.lines_with_code().any(|(path, line)| {
+            range.contains(&(line as usize))
+                && Path::new(path).ends_with(&file.in_package)
+                && is_of(file, path)
+        })
+    };
+    describe(edits, lines.places.iter().flat_map(|(functions, _)| functions), has_code)
 }
 
-fn describe<'a>(edits: &[EditedFile], ran: impl Iterator<Item = &'a Inlined>) -> Option<String> {
+fn is_of(file: &EditedFile, path: &str) -> bool {
+    !files_of(&Frame { function: String::new(), file: path.into() }, std::slice::from_ref(file)).is_empty()
+}
+
+fn describe<'a>(
+    edits: &[EditedFile],
+    ran: impl Iterator<Item = &'a Inlined>,
+    has_code: impl Fn(&EditedFile, &RangeInclusive<usize>) -> bool,
+) -> Option<String> {
     let mut by_file = BTreeMap::<Frame, BTreeSet<usize>>::new();
     for inlined in ran {
         let frame = match inlined.file.is_empty() {
@@ -54,10 +72,9 @@ fn describe<'a>(edits: &[EditedFile], ran: impl Iterator<Item = &'a Inlined>) ->
             ));
         }
         let ran = ran.get(file.in_package.as_str());
-        for (function, lines) in file.functions.iter().filter_map(|one| Some((&one.name, one.lines.clone()?)))
-        {
-            if ran.is_none_or(|ran| ran.range(lines.clone()).next().is_none()) {
-                named.push(format!("{function} ({}:{})", file.path, lines.start()));
+        for (function, lines) in file.functions.iter().filter_map(|one| Some((one, one.lines.as_ref()?))) {
+            if ran.is_none_or(|ran| ran.range(lines.clone()).next().is_none()) && has_code(file, lines) {
+                named.push(function.describe(file));
             }
         }
     }
@@ -85,9 +102,15 @@ mod tests {
                 .into(),
         });
         let note = |function: &str, file: &str| {
-            describe(&edits, [Inlined { function: function.into(), file: file.into(), line: 7 }].iter())
-                .unwrap()
+            describe(
+                &edits,
+                [Inlined { function: function.into(), file: file.into(), line: 7 }].iter(),
+                |_, _| true,
+            )
+            .unwrap()
         };
+        let ran = [Inlined { function: "append".into(), file: "/gone/mine/src/log.rs".into(), line: 7 }];
+        assert_eq!(describe(&edits, ran.iter(), |_, _| false), None, "a folded function may have run");
         assert!(note("append", "/gone/mine/src/log.rs").ends_with(": Log::compact (mine/src/log.rs:3)"));
         assert!(note("step", "/gone/mine/src/lib.rs").ends_with(":3), Log::append (mine/src/log.rs:6)"));
         assert!(note("mine::step", "").contains("mine/src/log.rs has no line tables"));

@@ -60,7 +60,7 @@ pub(crate) fn causes_in_workload(
     };
     Some(explain(sample_sides(pairing, sample)?.each_ref(), values, &pairing.edits, |added| {
         match key.quantity().unit {
-            "1" => count(added),
+            "1" => format!("{} {}", count(added), key.quantity().head),
             unit => in_unit(added, unit),
         }
     }))

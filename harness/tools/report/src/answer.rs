@@ -1,10 +1,10 @@
 //! The sections of the page that shows whether the head is worse than the base.
 
 use consensus_bench_compare::rows::Verdict;
-use consensus_bench_compare::verdict::Report;
+use consensus_bench_compare::verdict::{Change, Report};
 use consensus_bench_compare::view::words::{self, not_run_reason};
 use consensus_bench_compare::view::{
-    Cause, Value, causes, decision, grid, legend, next_steps, values, verdict_of,
+    Cause, Paste, Value, causes, grid, headline, legend, next_steps, values, verdict_of,
 };
 use consensus_bench_data::results::Better;
 use consensus_bench_table::quantity::counted;
@@ -22,10 +22,10 @@ const SMALLEST_SCALE: f64 = 0.001;
 
 /// Returns the decision, with the number of each verdict.
 pub(crate) fn conclusion(report: &Report) -> Conclusion {
-    let decision = decision(report);
+    let headline = headline(report);
     let verdicts: Vec<Verdict> =
         values(report).filter(Value::is_cost).map(|value| verdict_of(value.finding)).collect();
-    Conclusion::titled(decision.line, decision.mark, &verdicts)
+    Conclusion::titled(headline.line, headline.mark, &verdicts)
 }
 
 /// Renders the names of the base and the head.
@@ -54,7 +54,11 @@ pub(crate) fn verdicts(report: &Report) -> Markup {
     html! {
         @for cause in causes(report, false) { (card(&cause)) }
         @for step in next_steps(report) {
-            p.next { (with_code(&step.text)) @if let Some(paste) = step.paste { " " code { (paste.text) } } }
+            @match &step.paste {
+                None => p.next { (with_code(&step.text)) },
+                Some(Paste::Commands(commands)) => p.next { (with_code(&step.text)) @for command in commands.lines() { " " code { (command) } } },
+                Some(Paste::Acceptance(entries)) => details { summary { (step.text) } pre { code { (entries) } } },
+            }
         }
         @if !grid.is_empty() { (grid.of_class("numbers verdicts").scrolling("Verdicts by protocol and kind of cost").html()) }
         @for note in distinct(notes.iter().map(String::as_str).filter(|note| !note.is_empty())) { p.about { (with_code(note)) } }
@@ -68,7 +72,7 @@ fn card(cause: &Cause<'_>) -> Markup {
     let graph = cause
         .values
         .iter()
-        .find_map(|value| Some((value.describe(), value.finding.explanation.graph.as_ref()?)));
+        .find_map(|value| Some((value.describe(), value.finding.explanation()?.graph.as_ref()?)));
     html! {
         div class={ "change " (class_of(verdict)) } {
             p { (with_code(&cause.heading)) }
@@ -86,7 +90,7 @@ fn card(cause: &Cause<'_>) -> Markup {
 /// Renders every measured value, the largest change first, or returns `None` if there is none.
 pub(crate) fn benchmarks(report: &Report) -> Option<Markup> {
     let mut values: Vec<Value<'_>> =
-        values(report).filter(|value| value.is_cost() && value.finding.base.is_some()).collect();
+        values(report).filter(|value| value.is_cost() && value.sides()[0].is_some()).collect();
     values.sort_by(Value::by_size);
     values.first()?;
     let (counts, shown): (Vec<_>, Vec<_>) =
@@ -140,13 +144,14 @@ fn table(values: &[Value<'_>], label: &'static str) -> Markup {
 /// Draws a change and its interval against the tolerance. The cells beside it have the same numbers as text.
 fn bar(value: &Value<'_>) -> Markup {
     let finding = value.finding;
-    let x = |change: f64| format!("{:.1}", position(change, finding.better, finding.tolerance));
+    let Some(&Change { better, tolerance, shift, .. }) = finding.change() else { return html! {} };
+    let x = |change: f64| format!("{:.1}", position(change, better, tolerance));
     let middle = BAR_WIDTH / 2.0;
     html! {
         svg class={ "bar " (class_of(verdict_of(finding))) } width=(BAR_WIDTH) height="16" aria-hidden="true" {
-            @if finding.tolerance > 0.0 { rect x=(middle - TOLERANCE_WIDTH) width=(2.0 * TOLERANCE_WIDTH) height="16" {} }
+            @if tolerance > 0.0 { rect x=(middle - TOLERANCE_WIDTH) width=(2.0 * TOLERANCE_WIDTH) height="16" {} }
             line.zero x1=(middle) x2=(middle) y2="16" {}
-            @if let Some(shift) = finding.shift { line x1=(x(shift.lower)) x2=(x(shift.upper)) y1="8" y2="8" {} }
+            @if let Some(shift) = shift { line x1=(x(shift.lower)) x2=(x(shift.upper)) y1="8" y2="8" {} }
             circle cx=(x(value.change().unwrap_or(f64::MAX))) cy="8" r="3.5" {}
         }
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_compare::rows::{ComparedMetric, ComparedRow, Comparison, JudgedComparison, Verdict};
+use consensus_bench_compare::rows::{ComparedMetric, ComparedRow, Comparison, Verdict};
 use consensus_bench_data::results::{Class, Manifest};
 use consensus_bench_data::sharing::shared_command;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
@@ -34,18 +34,17 @@ pub(crate) fn conclusion(head: &Material, comparison: &Comparison) -> Conclusion
         .collect();
     let protocols = RunSummary::of(head).protocols;
     let is_cut_short = head.stored().iter().any(|run| !run.complete);
-    let lacks_rows = !(comparison.refused.is_empty() && comparison.only_in_b.is_empty());
+    let lacks_rows = !(comparison.refused.is_empty() && comparison.only_in_b.is_empty())
+        || comparison.rows.iter().any(ComparedRow::lacks_a_metric);
     let exit_code = if protocols.iter().any(|one| !one.unsafe_in.is_empty()) {
         EXIT_UNSAFE
     } else if protocols.iter().any(|one| !one.failed_in.is_empty()) {
         EXIT_TOOL
-    } else if is_cut_short || lacks_rows {
+    } else if is_cut_short || lacks_rows || metrics.is_empty() {
         EXIT_BASELINE
-    } else if metrics.iter().any(|one| one.verdict == Verdict::Unknown) {
+    } else {
         // Stored timings never have a verdict, and the title counts them.
         EXIT_OK
-    } else {
-        JudgedComparison { comparison: comparison.clone(), side_by_side: Vec::new() }.exit_code(true)
     };
     Conclusion::new(&metrics, "metric", exit_code)
 }

@@ -28,6 +28,8 @@ mod verdict;
 
 /// The file name of the page in a run's folder.
 pub const DEFAULT_FILE: &str = "report.html";
+/// The file name of a comparison's HTML page. The overview, `compare` and the gate write it to the store's home, and other runs to their folders.
+pub const COMPARISON_PAGE: &str = "compared.html";
 
 #[cfg(test)]
 pub(crate) mod samples;

@@ -143,7 +143,7 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
 /// Renders the page of a comparison whose verdicts come from running both programs.
 pub fn answer_page(report: &Report) -> String {
     let looks = Appearances::of(
-        report.findings().filter(|finding| finding.metric.is_some()).map(|finding| finding.row.protocol()),
+        report.findings().filter(|finding| finding.change().is_some()).map(|finding| finding.row.protocol()),
     );
     let sections = [
         section("differences", "What changed", answer::verdicts(report)),

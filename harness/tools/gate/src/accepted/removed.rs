@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::slowdown::{benchmark_of, quoted};
-use consensus_bench_compare::verdict::{Finding, Topic};
+use consensus_bench_compare::verdict::{Fact, Finding};
 
 /// An accepted removal. A protocol that is renamed is removed under its former name.
 #[derive(Deserialize, JsonSchema)]
@@ -19,7 +19,7 @@ pub(super) struct Removed {
 
 impl Removed {
     pub(super) fn covers(&self, finding: &Finding) -> bool {
-        finding.topic == Topic::Removal
+        finding.fact == Fact::Removal
             && finding.row.protocol() == self.protocol
             && self.benchmark.as_ref().is_none_or(|benchmark| *benchmark == benchmark_of(finding))
     }
@@ -31,5 +31,5 @@ pub(super) fn entry_for(finding: &Finding, protocols: &[&str]) -> String {
     let is_whole = !protocols.contains(&protocol);
     let benchmark =
         if is_whole { String::new() } else { format!("\nbenchmark = {}", quoted(&benchmark_of(finding))) };
-    format!("[[removed]]\nprotocol = {}{benchmark}\nreason = \"\"", quoted(protocol))
+    format!("[[removed]]\nprotocol = {}{benchmark}\nreason = \"it is no longer offered\"", quoted(protocol))
 }

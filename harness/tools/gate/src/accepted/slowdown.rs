@@ -1,5 +1,6 @@
 //! The entry that accepts a slow-down: what it covers, and the entry that covers just what a gate has found.
 
+use crate::workloads::count_named;
 use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_data::escape::printable;
@@ -7,13 +8,18 @@ use consensus_bench_data::metric;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use consensus_bench_compare::verdict::{Finding, FindingVerdict, Tier, worsening_of};
+use consensus_bench_compare::verdict::{Fact, Finding, FindingVerdict, Omission, Tier, VerdictEffect};
 
 /// The name that stands for all counts of the exact tier.
 const COUNTS: &str = "counts";
+/// The name that stands for all timings.
+const TIMINGS: &str = "timings";
+/// The name that stands for every benchmark.
+const EVERY_BENCHMARK: &str = "*";
 /// The names that `metrics` can list, with their tiers.
-const ACCEPTABLE_METRICS: [(&str, Tier); 12] = [
+const ACCEPTABLE_METRICS: [(&str, Tier); 13] = [
     (COUNTS, Tier::Exact),
+    (TIMINGS, Tier::Paired),
     (metric::TOTAL_INSTRUCTIONS.name(), Tier::Instructions),
     (metric::INSTRUCTIONS_PER_COMMIT.name(), Tier::Instructions),
     (metric::ALLOCATIONS_PER_COMMIT.name(), Tier::Instructions),
@@ -32,6 +38,9 @@ const GONE: &str = "gone";
 const ROOM: f64 = 0.005;
 /// The factor on the change of a timing, and on that of a count which has no interval.
 const WIDE_ROOM: f64 = 1.25;
+
+/// The factor on the largest loss, and the least limit in percent, for the timings that a blocked gate has left out.
+const UNMEASURED_ROOM: (f64, f64) = (2.0, 20.0);
 
 /// Limits as they are written, by benchmark and metric.
 type Limits = BTreeMap<String, BTreeMap<String, String>>;
@@ -53,34 +62,64 @@ pub(super) struct Slowdown {
 }
 
 /// The largest worsening that is accepted.
-#[derive(Clone, Copy)]
-enum Limit {
-    Percent(f64),
-    /// A difference in the metric's unit, for a count that was zero.
-    Absolute(f64),
-    Gone,
+#[derive(Clone, Copy, Default)]
+struct Limit {
+    percent: Option<f64>,
+    /// A difference in the metric's unit. Beside a percentage, it holds only for a count that was zero.
+    absolute: Option<f64>,
+    may_be_gone: bool,
 }
 
 impl Limit {
+    /// Parses a limit such as `5 %`, `40`, `gone` or `5 % or 40`.
     fn parse(text: &str) -> Option<Limit> {
         let number =
             |text: &str| text.trim().parse().ok().filter(|number: &f64| number.is_finite() && *number > 0.0);
-        match text.trim().strip_suffix('%') {
-            _ if text == GONE => Some(Limit::Gone),
-            Some(percent) => number(percent).map(Limit::Percent),
-            None => number(text).map(Limit::Absolute),
+        let mut limit = Limit::default();
+        for part in text.split(" or ").map(str::trim) {
+            match part.strip_suffix('%') {
+                _ if part == GONE => limit.may_be_gone = true,
+                Some(percent) => limit.percent = Some(number(percent)?),
+                None => limit.absolute = Some(number(part)?),
+            }
         }
+        Some(limit)
     }
 
     fn covers(self, finding: &Finding) -> bool {
-        match self {
-            Limit::Percent(most) => percent_worse(finding) <= most,
-            Limit::Absolute(most) => {
-                finding.base.zip(finding.head).is_some_and(|(base, head)| (head - base).abs() <= most)
-            }
-            Limit::Gone => finding.head.is_none(),
+        let by = percent_worse(finding);
+        let difference = finding.change().and_then(|change| Some((change.head? - change.base?).abs()));
+        let is_within = |most: f64| {
+            (self.percent.is_none() || !by.is_finite())
+                && difference.is_some_and(|difference| difference <= most)
+        };
+        self.percent.is_some_and(|most| by <= most)
+            || self.absolute.is_some_and(is_within)
+            || self.may_be_gone && difference.is_none()
+    }
+
+    /// Raises the limit so that it covers a finding in the next run too. That run differs by about the width of the interval,
+    /// and a timing also with the machine.
+    fn raise_for(&mut self, tier: Tier, finding: &Finding) {
+        let width = finding.shift().map_or(0.0, |shift| shift.upper - shift.lower);
+        let by = percent_worse(finding) * if tier == Tier::Paired { WIDE_ROOM } else { 1.0 };
+        match finding.change().and_then(|change| change.head) {
+            None => self.may_be_gone = true,
+            Some(_) if by.is_finite() => raise(&mut self.percent, by + 100.0 * (width + ROOM)),
+            Some(head) => raise(&mut self.absolute, head * WIDE_ROOM),
         }
     }
+
+    fn text(self) -> String {
+        let percent = self.percent.map(|percent| format!("{percent} %"));
+        let parts =
+            [percent, self.absolute.map(|most| most.to_string()), self.may_be_gone.then(|| GONE.into())];
+        parts.into_iter().flatten().collect::<Vec<_>>().join(" or ")
+    }
+}
+
+fn raise(limit: &mut Option<f64>, to: f64) {
+    *limit = Some(limit.unwrap_or(0.0).max(to.ceil()));
 }
 
 impl Slowdown {
@@ -141,7 +180,7 @@ impl Slowdown {
         let row = &finding.row;
         let metric = finding.metric_name();
         match self.limit_of(tier, finding) {
-            Some(Limit::Percent(most)) if percent_worse(finding).is_finite() => {
+            Some(Limit { percent: Some(most), .. }) if percent_worse(finding).is_finite() => {
                 format!(
                     "it accepts {most} %, but {metric} got worse by {:.1} % in {row}",
                     percent_worse(finding)
@@ -152,53 +191,85 @@ impl Slowdown {
         }
     }
 
+    /// Returns the limit that names a finding most closely.
     fn limit_of(&self, tier: Tier, finding: &Finding) -> Option<Limit> {
-        let single = self
-            .up_to
-            .get(&benchmark_of(finding))
-            .and_then(|limits| Limit::parse(limits.get(finding.metric_name())?));
-        let name = if tier == Tier::Exact { COUNTS } else { finding.metric_name() };
-        let general =
-            self.metrics.iter().any(|metric| metric == name).then_some(Limit::Percent(self.up_to_percent));
-        single.or(general).filter(|_| finding.row.protocol() == self.protocol)
+        let names = [finding.metric_name(), group_of(tier)];
+        let of_benchmark = |benchmark: &str| {
+            let limits = self.up_to.get(benchmark)?;
+            Limit::parse(names.iter().find_map(|name| limits.get(*name))?)
+        };
+        let is_listed =
+            self.metrics.iter().any(|metric| metric == names[1] || tier != Tier::Exact && metric == names[0]);
+        let general = is_listed.then_some(Limit { percent: Some(self.up_to_percent), ..Limit::default() });
+        let limit =
+            of_benchmark(&benchmark_of(finding)).or_else(|| of_benchmark(EVERY_BENCHMARK)).or(general);
+        limit.filter(|_| finding.row.protocol() == self.protocol)
+    }
+}
+
+/// Returns the name that stands for all metrics of a tier, which is empty if there is none.
+fn group_of(tier: Tier) -> &'static str {
+    match tier {
+        Tier::Exact => COUNTS,
+        Tier::Paired => TIMINGS,
+        _ => "",
     }
 }
 
 /// Returns whether a finding is of a kind that an entry can accept. A committed count is renewed instead.
 pub(super) fn is_slowdown(tier: Tier, finding: &Finding) -> bool {
-    match (tier, finding.verdict) {
-        (Tier::Exact | Tier::Instructions | Tier::Paired, FindingVerdict::Regressed) => true,
-        (Tier::Exact, FindingVerdict::Missing) => finding.base.is_some(),
-        _ => false,
-    }
+    let Fact::Change(change) = &finding.fact else { return false };
+    tier != Tier::Targets && finding.is_loss()
+        || tier == Tier::Exact && change.verdict == FindingVerdict::Missing
 }
 
-/// Returns the entry that accepts these findings of a protocol, each up to its own size.
+/// Returns the entry that accepts what blocks among all findings of a protocol. Each metric gets the limit of its largest loss.
 pub(super) fn entry_for(protocol: &str, findings: &[(Tier, &Finding)]) -> String {
-    let mut limits = Limits::new();
-    for &(tier, finding) in findings {
-        // The next run differs by about the width of the interval, and a timing also with the machine.
-        let width = finding.shift.map_or(0.0, |shift| shift.upper - shift.lower);
-        let by = percent_worse(finding) * if tier == Tier::Paired { WIDE_ROOM } else { 1.0 };
-        let limit = match finding.head {
-            None => GONE.into(),
-            Some(_) if by.is_finite() => format!("{} %", (by + 100.0 * (width + ROOM)).ceil()),
-            Some(head) => (head * WIDE_ROOM).ceil().to_string(),
-        };
-        limits.entry(benchmark_of(finding)).or_default().insert(finding.metric_name().into(), limit);
+    let blocking =
+        findings.iter().filter(|(tier, one)| one.effect == VerdictEffect::Block && is_slowdown(*tier, one));
+    // A timing that is worse by about its tolerance may block in the next run.
+    let undecided = findings.iter().filter(|(tier, one)| {
+        let is_worse =
+            one.worsening() > Some(0.0) && one.shift().is_some_and(|shift| shift.lower * shift.upper > 0.0);
+        *tier == Tier::Paired && one.verdict() == FindingVerdict::Inconclusive && is_worse
+    });
+    let mut limits = BTreeMap::<&str, Limit>::new();
+    for &(tier, finding) in blocking.clone().chain(undecided) {
+        let is_named = tier == Tier::Instructions
+            || count_named(finding.metric_name()).is_some()
+            || finding.is_on(metric::LONGEST_PAUSE_NS);
+        limits
+            .entry(if is_named { finding.metric_name() } else { group_of(tier) })
+            .or_default()
+            .raise_for(tier, finding);
     }
-    let mut entry = format!("[[slowdown]]\nprotocol = {}\nreason = \"\"", quoted(protocol));
-    for (benchmark, limits) in limits {
-        let pairs: Vec<String> =
-            limits.iter().map(|(metric, limit)| format!("{} = \"{limit}\"", as_key(metric))).collect();
-        entry += &format!("\nup_to.{} = {{ {} }}", as_key(&benchmark), pairs.join(", "));
+    if findings.iter().any(|(_, one)| one.omission() == Some(Omission::Settled)) {
+        let largest = blocking
+            .clone()
+            .map(|(_, one)| percent_worse(one))
+            .filter(|by| by.is_finite())
+            .fold(0.0, f64::max);
+        raise(
+            &mut limits.entry(TIMINGS).or_default().percent,
+            (UNMEASURED_ROOM.0 * largest).max(UNMEASURED_ROOM.1),
+        );
     }
-    entry
+    let function = blocking.filter_map(|(_, one)| one.function()).next();
+    let reason = function.map_or("the change is worth its cost".into(), |function| {
+        format!("the work in {function} is needed")
+    });
+    let pairs: Vec<String> =
+        limits.iter().map(|(metric, limit)| format!("{metric} = \"{}\"", limit.text())).collect();
+    let [protocol, reason, every] = [protocol, &reason, EVERY_BENCHMARK].map(quoted);
+    format!(
+        "[[slowdown]]\nprotocol = {protocol}\nreason = {reason}\nup_to.{every} = {{ {} }}",
+        pairs.join(", ")
+    )
 }
 
 /// Returns the percentage by which a value got worse. A count that is gone or was zero has worsened without limit.
 fn percent_worse(finding: &Finding) -> f64 {
-    100.0 * worsening_of(finding).unwrap_or(f64::INFINITY)
+    100.0 * finding.worsening().unwrap_or(f64::INFINITY)
 }
 
 /// Returns a finding's row without its protocol. A read mode and a seed stay.
@@ -208,9 +279,4 @@ pub(super) fn benchmark_of(finding: &Finding) -> String {
 
 pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", printable(text).replace('\\', "\\\\").replace('"', "\\\""))
-}
-
-fn as_key(name: &str) -> String {
-    let is_bare = name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
-    if is_bare { name.into() } else { quoted(name) }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crate::GateError;
 use crate::false_verdicts;
 use crate::noise::{BenchNoise, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, RecordedSides};
-use crate::paired::judging::pair_error;
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_compare::benchmark::{Benchmark, commit};
@@ -14,7 +14,7 @@ use consensus_bench_compare::findings::Findings;
 use consensus_bench_compare::pairing::{CompareOptions, Pairing};
 use consensus_bench_compare::policy::row;
 use consensus_bench_compare::policy::{PairedPolicy, Policy, sampling_plan};
-use consensus_bench_compare::sides::PairError;
+use consensus_bench_compare::sides::ComparisonError;
 use consensus_bench_compare::stages::Timing;
 use consensus_bench_compare::timings::{NamedBlocks, record_rounds};
 use consensus_bench_data::files::write_atomically;
@@ -189,8 +189,13 @@ impl CalibrateGate {
         let (names, slowdowns): (Vec<String>, Vec<f64>) =
             UNCHANGED.map(|name| (name.into(), 0.0)).into_iter().chain(slower.clone()).unzip();
         let plan = &sampling_plan(&policy.paired, USUAL_SEED);
-        let recorded = record_rounds(&spec, plan, &slowdowns, self.rounds as usize, &progress)
-            .map_err(|failure| pair_error(protocol, &failure).unwrap_or(PairError::Interrupted))?;
+        let recorded =
+            record_rounds(&spec, plan, &slowdowns, self.rounds as usize, &progress).map_err(|failure| {
+                match failure {
+                    ComparisonError::Interrupted => GateError::Interrupted.into(),
+                    failure => Failure::tool(format!("{protocol}: {failure}")),
+                }
+            })?;
         let rounds: Vec<_> =
             recorded.into_iter().map(|round| names.iter().cloned().zip(round).collect()).collect();
         progress(&format!("{protocol}: judging the windows"));

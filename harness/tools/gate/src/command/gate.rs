@@ -1,19 +1,20 @@
 //! `consensus-bench gate`, and `compare` for programs and protocols. Both give a verdict on a change and an exit code.
 
-use std::path::{Path, PathBuf};
-use std::str::FromStr;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use super::output::{OutputFile, OutputFormat, prepare_outputs, render, write};
+use crate::error_report;
 use crate::{
     Choice, Ended, GateError, GateOptions, Programs, compare_programs, compare_protocols, hang_report,
     run_gate_as_head,
 };
+use clap::Args;
 use clap::builder::{EnumValueParser, StringValueParser};
-use clap::{Args, ValueEnum};
+use consensus_bench_command::typed_command;
 use consensus_bench_compare::benchmark::{COMMIT, split_row};
-use consensus_bench_compare::verdict::{Demands, Objection, Report, Tier};
+use consensus_bench_compare::verdict::{Demands, Fact, Objection, Report, Tier};
 use consensus_bench_compare::view;
-use consensus_bench_compare::view::format::{OutputFormat, render, write};
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::machine;
 use consensus_bench_data::scenario::{
@@ -21,8 +22,9 @@ use consensus_bench_data::scenario::{
 };
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{StepLine, Steps};
-use consensus_bench_owned::{Proof, remove};
-use consensus_bench_process::output::{note, report_error, say, with_own_command};
+use consensus_bench_process::exit::EXIT_USAGE;
+use consensus_bench_process::output::{note, report_error, say};
+use consensus_bench_report::COMPARISON_PAGE;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_store::{Store, git_commit};
 use consensus_bench_table::distinct;
@@ -34,7 +36,7 @@ use consensus_bench_compare::policy::{Shard, workspace_policy};
 use consensus_bench_explore::with_watchdog;
 use consensus_bench_process::exit::record_violation;
 use consensus_bench_profile::stack_of_thread;
-use consensus_bench_run::place::{is_program, typed_arguments};
+use consensus_bench_run::place::is_program;
 
 /// The scenario whose cluster and clients are used to compare two protocols.
 const COMPARISON_SCENARIO: &str = "high_load";
@@ -128,38 +130,6 @@ impl Chosen {
     }
 }
 
-/// A file to write.
-#[derive(Clone)]
-pub(super) struct OutputFile<F = OutputFormat> {
-    pub(super) format: F,
-    pub(super) path: PathBuf,
-}
-
-/// Creates the folders of the output files and removes earlier reports. A bad path is thus found before minutes of
-/// judging, and a failure leaves no outdated verdict behind.
-pub(super) fn prepare_outputs<F>(outputs: &[OutputFile<F>]) -> Result<(), Failure> {
-    let refused = |path: &Path, error| Failure::usage(format!("--write: {}: {error}", path.display()));
-    for OutputFile { path, .. } in outputs {
-        if let Some(folder) = path.parent() {
-            std::fs::create_dir_all(folder).map_err(|error| refused(folder, error))?;
-        }
-        if path.symlink_metadata().is_ok_and(|found| found.is_file()) {
-            remove(path, Proof::Named).map_err(|error| refused(path, error))?;
-        }
-    }
-    Ok(())
-}
-
-impl<F: ValueEnum> FromStr for OutputFile<F> {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (format, path) = text.split_once('=').ok_or("give it as FORMAT=PATH: markdown=comment.md")?;
-        let format = F::from_str(format, false)?;
-        Ok(OutputFile { format, path: path.into() })
-    }
-}
-
 impl Gate {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
@@ -194,18 +164,40 @@ impl Gate {
                     run_gate_as_head(suite, &store, &options, progress)
                 })
             },
-            |ended| matches!(ended, Ended::Judged(report) if report.has(Objection::Violation)),
-        )?;
+        );
         let report = match ended {
-            Ended::Judged(report) => *report,
-            Ended::NotHead(head) => return Err(head.take_over(&store).into()),
+            Ok(Ended::Judged(report)) => *report,
+            Ok(Ended::NotHead(head)) => return Err(head.take_over(&store).into()),
+            Err(error) if error.exit_code() == EXIT_USAGE => return Err(error.into()),
+            Err(error) => {
+                self.judging.write_files(&error_report(&error, &options, commit));
+                return Err(error.into());
+            }
         };
         let relies_on_all = self.judging.strict && options.tiers_named;
         let report = if relies_on_all { report.relied_on() } else { report };
-        if options.tiers == [Tier::Paired] {
-            return Ok(self.judging.show_whole(report));
-        }
-        Ok(self.judging.show(&Report { demands: self.judging.demands(false), ..report }, None))
+        let report =
+            Report { demands: self.judging.demands(false), again: self.command_again(&report), ..report };
+        // The timings alone are asked for to see every value.
+        let is_whole = options.tiers == [Tier::Paired] && self.judging.format == OutputFormat::Text;
+        let code = self.judging.show(&report, is_whole.then(|| view::full_text(&report)));
+        self.judging.write_page(&store, &report);
+        Ok(code)
+    }
+
+    /// Returns the command that runs only the tier and the protocol of the gravest finding.
+    fn command_again(&self, report: &Report) -> Option<String> {
+        let (tier, finding) = report.gravest()?;
+        let protocol =
+            Some(finding.row.protocol()).filter(|name| !name.is_empty() && self.judging.protocol.is_empty());
+        let protocol = protocol
+            .filter(|_| finding.fact != Fact::Removal)
+            .map(|name| format!(" --protocol {}", as_typed(name)));
+        Some(format!(
+            "{} --tier {tier}{}",
+            typed_command(&["--write", "--format", "--tier"]),
+            protocol.unwrap_or_default()
+        ))
     }
 }
 
@@ -231,11 +223,6 @@ impl Judging {
             policy_path,
             reproduce: reproduce_command(),
         })
-    }
-
-    /// Returns the file that `--policy` names.
-    pub fn policy_file(&self) -> Option<&Path> {
-        self.policy.as_deref()
     }
 
     /// Returns each flag except `--format` and `--verbose`, with whether it was given.
@@ -286,8 +273,8 @@ impl Judging {
         compare: impl FnOnce(&GateOptions, &dyn Fn(&str)) -> Result<Report, GateError>,
     ) -> Result<Report, Failure> {
         let options = self.paired_options()?;
-        let is_unsafe = |report: &Report| report.findings().any(|finding| finding.harm().is_some());
-        let mut report = self.judge(step_line, |progress| compare(&options, progress), is_unsafe)?;
+
+        let mut report = self.judge(step_line, |progress| compare(&options, progress))?;
         let compared = report.findings().filter_map(|one| split_row(&one.row).1);
         let protocols = distinct(suite.all().iter().map(|one| one.name.as_str()).chain(compared));
         let counts =
@@ -301,7 +288,6 @@ impl Judging {
         &self,
         show: impl FnOnce() -> StepLine,
         judge: impl FnOnce(&(dyn Fn(&str) + Sync)) -> Result<T, GateError>,
-        is_unsafe: impl Fn(&T) -> bool,
     ) -> Result<T, GateError> {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave worktrees behind: {error}");
@@ -310,11 +296,7 @@ impl Judging {
         let report = judge(&|what| line.advance_to(what));
         drop(line);
         // Ctrl-C also ends the running block, which must not count as a failure of its program.
-        if interrupt::requested() && !report.as_ref().is_ok_and(is_unsafe) {
-            Err(GateError::Interrupted)
-        } else {
-            report
-        }
+        report.map_err(|error| if interrupt::requested() { GateError::Interrupted } else { error })
     }
 
     /// Returns what the flags demand of a report.
@@ -322,21 +304,33 @@ impl Judging {
         Demands { fails_on_regression, is_strict: self.strict }
     }
 
-    /// Shows a report of timings, whose text always has every value, and returns its exit code.
-    fn show_whole(&self, report: Report) -> u8 {
-        let report = Report { demands: self.demands(false), ..report };
-        self.show(&report, (self.format == OutputFormat::Text).then(|| view::full_text(&report)))
+    /// Writes the files that `--write` names. One that can't be written does not prevent the others.
+    fn write_files(&self, report: &Report) {
+        for output in &self.write {
+            write(report, output.format, &output.path).unwrap_or_else(report_error);
+        }
     }
 
-    /// Writes and prints a report, and returns its exit code. `printed` is printed in its place. A report that can't be
-    /// written does not prevent the others.
+    /// Writes the page that has what the screen leaves out.
+    pub fn write_page(&self, store: &Store, report: &Report) {
+        if self.format != OutputFormat::Text {
+            return;
+        }
+        let path = store.home.join(COMPARISON_PAGE);
+        std::fs::create_dir_all(&store.home).ok();
+        match write(report, OutputFormat::Html, &path) {
+            Ok(()) => say!("report: {}", path.display()),
+            // A store that is only read can still be compared.
+            Err(error) => note!("no page was written: {error}"),
+        }
+    }
+
+    /// Writes and prints a report, and returns its exit code. `printed` is printed in its place.
     pub fn show(&self, report: &Report, printed: Option<String>) -> u8 {
         if report.has(Objection::Violation) {
             record_violation();
         }
-        for output in &self.write {
-            write(report, output.format, &output.path).unwrap_or_else(report_error);
-        }
+        self.write_files(report);
         let is_detailed = self.verbose && self.format == OutputFormat::Text;
         let printed = printed.or_else(|| is_detailed.then(|| view::full_text(report)));
         match printed.map_or_else(|| render(report, self.format), Ok) {
@@ -346,18 +340,11 @@ impl Judging {
                 note!("{}", view::full_text(report));
             }
         }
-        report.exit_code()
+        report.decision().exit_code
     }
 }
 
 /// Returns the command that reproduces this run. It omits `--write`, whose paths are specific to this machine.
 fn reproduce_command() -> String {
-    let mut is_path = false;
-    let is_kept = |argument: &&String| {
-        let is_dropped = std::mem::replace(&mut is_path, *argument == "--write");
-        !(is_dropped || is_path || argument.starts_with("--write="))
-    };
-    let arguments: Vec<_> =
-        typed_arguments().iter().filter(is_kept).map(|argument| as_typed(argument)).collect();
-    with_own_command(format!("cargo consensus-bench {}", arguments.join(" ")))
+    typed_command(&["--write"])
 }

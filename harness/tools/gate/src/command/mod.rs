@@ -3,6 +3,7 @@
 pub mod calibrate_gate;
 pub mod coverage;
 pub mod gate;
+pub mod output;
 pub mod prove;
 
 use consensus_bench_command::exit_codes;

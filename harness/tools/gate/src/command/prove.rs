@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 
 use crate::PROOF_STEPS;
-use crate::prove::text::{ProofFormat, render_proof, write_proof};
-use crate::{Patch, ProofVerdict, ProveOptions, SCHEDULES, prove};
+use crate::prove::ProofJson;
+use crate::{Patch, ProveOptions, SCHEDULES, prove};
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_compare::verdict::Objection;
+use consensus_bench_data::files::write_atomically;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Steps;
 use consensus_bench_process::exit::record_violation;
@@ -14,7 +16,7 @@ use consensus_bench_process::named_manifests;
 use consensus_bench_process::output::{note, report_error, say};
 use consensus_bench_run::suite::Suite;
 
-use super::gate::{OutputFile, prepare_outputs};
+use super::output::{OutputFile, OutputFormat, prepare_outputs, render};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::store;
@@ -39,11 +41,11 @@ pub struct Prove {
     #[arg(long, value_name = "TOML")]
     policy: Option<PathBuf>,
     /// Output format
-    #[arg(long, value_enum, default_value_t = ProofFormat::Text)]
-    format: ProofFormat,
+    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
+    format: OutputFormat,
     /// Additional files, as FORMAT=PATH; may be repeated
     #[arg(long, value_name = "FORMAT=PATH")]
-    write: Vec<OutputFile<ProofFormat>>,
+    write: Vec<OutputFile>,
 }
 
 impl Prove {
@@ -72,13 +74,19 @@ impl Prove {
         let proof = prove(suite, &store, &options, |what| line.advance_to(what));
         drop(line);
         let proof = proof?;
-        if proof.verdict == ProofVerdict::Unsafe {
+        if proof.report.has(Objection::Violation) {
             record_violation();
         }
+        let text = |format| match format {
+            OutputFormat::Json => Ok(serde_json::to_string_pretty(&ProofJson::from(&proof))? + "\n"),
+            format => render(&proof.report, format),
+        };
         for output in &self.write {
-            write_proof(&proof, output.format, &output.path).unwrap_or_else(report_error);
+            let written =
+                text(output.format).and_then(|text| Ok(write_atomically(&output.path, text.as_bytes())?));
+            written.unwrap_or_else(report_error);
         }
-        say!("{}", render_proof(&proof, self.format)?.trim_end());
-        Ok(proof.verdict.exit_code())
+        say!("{}", text(self.format).map_err(|error| Failure::tool(error.to_string()))?.trim_end());
+        Ok(proof.report.decision().exit_code)
     }
 }

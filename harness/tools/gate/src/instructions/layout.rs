@@ -32,7 +32,7 @@ mod tests {
     fn what_refuses_fixed_addresses_is_counted_without_them() {
         const AGAIN: &str = "CONSENSUS_BENCH_TEST_SETARCH_REFUSES";
         const NAME: &str =
-            "gate::instructions::layout::tests::what_refuses_fixed_addresses_is_counted_without_them";
+            "instructions::layout::tests::what_refuses_fixed_addresses_is_counted_without_them";
         if let Some(refuses) = std::env::var_os(AGAIN) {
             let refuses = refuses == "1";
             assert_eq!(env_var(), refuses.then_some(ALLOW_ASLR));

@@ -37,10 +37,10 @@ use crate::options::{BASE, HEAD};
 use crate::sides::io_error;
 use crate::source::cargo::BUILD_TIMEOUT;
 use crate::source::{ALIGN_FUNCTIONS_FLAG, workspace};
-use crate::tiers::{Gate, empty_report, not_run as tier_not_run, status_after_skipping, violation_report};
+use crate::tiers::{Gate, status_after_skipping, violation_report};
 use consensus_bench_compare::committed::{ReferenceSource, UnitAndDirection, judge_values};
 use consensus_bench_compare::policy::Policy;
-use consensus_bench_compare::verdict::{Finding, Tier, TierReport, TierStatus};
+use consensus_bench_compare::verdict::{Finding, Omission, Tier, TierReport};
 
 /// The command that writes the committed counts for this machine.
 const BASELINE_COMMAND: &str = "cargo consensus-bench baseline instructions";
@@ -62,10 +62,10 @@ impl Gate<'_> {
         let policy = &self.options.policy;
         if countable_protocols(self.suite).is_empty() {
             let reason = "callgrind counts only this process, and these protocols run in other processes";
-            return Ok(tier_not_run(Tier::Instructions, reason.into(), false));
+            return Ok(TierReport::new(Tier::Instructions).omitted(Omission::Unsupported, reason));
         }
         if !has_valgrind() {
-            return Ok(TierReport { status: not_run(policy), ..empty_report(Tier::Instructions) });
+            return Ok(skipped(Omission::NoTool, note_without_valgrind(), policy));
         }
         let workspace = workspace(self.store);
         let is_of_libraries = self.reached.as_ref().is_some_and(|reached| !reached.is_empty());
@@ -80,11 +80,9 @@ impl Gate<'_> {
             false => self.instructions_of_programs(progress),
         };
         match report.and_then(|report| self.add_workloads(report, progress)) {
-            Err(error) if is_unknown_instruction(&error) => Ok(tier_not_run(
-                Tier::Instructions,
-                UNKNOWN_INSTRUCTIONS.into(),
-                policy.instructions.required,
-            )),
+            Err(error) if is_unknown_instruction(&error) => {
+                Ok(skipped(Omission::NoTool, UNKNOWN_INSTRUCTIONS.into(), policy))
+            }
             report => report,
         }
     }
@@ -100,8 +98,7 @@ impl Gate<'_> {
             progress("counting instructions of the base");
             match measure(base, &self.sides.target(BASE)) {
                 Err(error @ InstructionsError::NoBenches { .. }) => {
-                    let required = self.options.policy.instructions.required;
-                    return Ok(tier_not_run(Tier::Instructions, error.to_string(), required));
+                    return Ok(skipped(Omission::OldBase, error.to_string(), &self.options.policy));
                 }
                 counted => (counted.map_err(GateError::InstructionsOfBase)?, ReferenceSource::Base),
             }
@@ -154,8 +151,7 @@ impl Gate<'_> {
             (None, Some(built)) => match asked.supported_by(&built.base) {
                 Err(ChildError::NotUnderstood { reason, .. }) => {
                     let reason = format!("the base's program can't be counted: {reason}");
-                    let required = self.options.policy.instructions.required;
-                    return Ok(tier_not_run(Tier::Instructions, reason, required));
+                    return Ok(skipped(Omission::OldBase, reason, &self.options.policy));
                 }
                 known => {
                     let known = known.map_err(InstructionsError::from_part_error);
@@ -206,7 +202,7 @@ impl Gate<'_> {
         let new = self.only_selected(new);
         let (judged, findings) = judge(&old, &new, reference, policy);
         notes.extend(layout::note());
-        Ok(TierReport { judged, findings, notes, ..empty_report(Tier::Instructions) })
+        Ok(TierReport { judged, findings, notes, ..TierReport::new(Tier::Instructions) })
     }
 }
 
@@ -257,9 +253,10 @@ pub fn has_valgrind() -> bool {
     valgrind_version().is_some()
 }
 
-/// Returns the tier's status on a machine without valgrind.
-pub(crate) fn not_run(policy: &Policy) -> TierStatus {
-    TierStatus::NotRun { reason: note_without_valgrind(), forbidden: policy.instructions.required }
+/// Returns the report of the tier if it is skipped, which the policy may forbid.
+fn skipped(omission: Omission, reason: String, policy: &Policy) -> TierReport {
+    TierReport::new(Tier::Instructions)
+        .omitted(omission.unless_required(policy.instructions.required), reason)
 }
 
 /// Builds the workloads of the workspace at `source` in the target directory `target`, and counts them.
@@ -381,7 +378,7 @@ mod tests {
     #[test]
     fn without_valgrind_nothing_is_measured() {
         const AGAIN: &str = "CONSENSUS_BENCH_TEST_WITHOUT_VALGRIND";
-        const NAME: &str = "gate::instructions::tests::without_valgrind_nothing_is_measured";
+        const NAME: &str = "instructions::tests::without_valgrind_nothing_is_measured";
         if std::env::var_os(AGAIN).is_some() {
             let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
             let error = measure(&workspace, &std::env::temp_dir()).unwrap_err();
@@ -400,8 +397,11 @@ mod tests {
         let mut policy = Policy::shipped().unwrap();
         for required in [false, true] {
             policy.instructions.required = required;
-            let TierStatus::NotRun { reason, forbidden } = not_run(&policy) else { panic!("it ran") };
-            assert_eq!(forbidden, required);
+            let reason = note_without_valgrind();
+            assert_eq!(
+                skipped(Omission::NoTool, reason.clone(), &policy).omission().unwrap().is_excused(),
+                !required
+            );
             assert!(reason.contains("apt-get install valgrind") && reason.lines().count() == 1);
         }
     }

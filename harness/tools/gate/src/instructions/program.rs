@@ -5,8 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_callgrind::{self as callgrind, Executed, NO_SYMBOLS};
+use consensus_bench_compare::instructions::STARTS_THREADS;
 use consensus_bench_compare::request::{ChildRequest, CountRequest};
 use consensus_bench_data::exact_values::ExactValues;
+use consensus_bench_data::machine::live_threads;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::child::{ChildError, QUICK, ask, ask_within};
@@ -44,7 +46,9 @@ pub fn count_work(suite: &Suite, work: &CountRequest) -> Result<CountResponse, R
     let unknown = |error: SuiteError| RunError::Failed(error.to_string());
     let registration = suite.get(&work.protocol).map_err(unknown)?;
     let settings = Settings::checked(registration.settings.clone(), &registration.protocol.descriptor())?;
+    let threads = live_threads();
     match count_commits(&*registration.protocol, &settings, work.commits) {
+        Ok(_) if live_threads() > threads => Ok(CountResponse::NotSimulated(STARTS_THREADS.into())),
         Ok(counted) => Ok(CountResponse::Counted(counted)),
         Err(RunError::Settings(error @ LaunchError::NotSimulated { .. })) => {
             Ok(CountResponse::NotSimulated(error.to_string()))
@@ -101,6 +105,7 @@ impl CountRequests {
                     asked.out_of_time.push(format!("{ROW_PREFIX}{protocol}"));
                 }
                 Ok(commits) => asked.work.push(CountRequest { protocol: protocol.clone(), commits }),
+                Err(why) if why == STARTS_THREADS => asked.left_out.push(format!("{protocol}: {why}")),
                 Err(why) => asked.left_out.push(format!("{protocol}: not counted: {why}")),
             }
         }

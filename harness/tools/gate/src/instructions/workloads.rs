@@ -8,9 +8,7 @@ use crate::error::GateError;
 use crate::listings::Listings;
 use crate::sides::BuiltPrograms;
 use crate::tiers::Gate;
-use consensus_bench_compare::verdict::{
-    FindingVerdict, Tier, TierReport, TierStatus, add_part, without_passed,
-};
+use consensus_bench_compare::verdict::{Tier, TierReport, TierStatus};
 
 impl Gate<'_> {
     /// Adds the workloads to the tier's report. They are judged only against a base.
@@ -30,13 +28,8 @@ impl Gate<'_> {
                 leave_to_workloads(&mut report, &format!("{ROW_PREFIX}{}", pairing.name));
             }
         }
-        report.status = match of_workloads.status.clone() {
-            TierStatus::NotRun { reason, .. } => {
-                TierStatus::NotRun { reason, forbidden: self.options.policy.instructions.required }
-            }
-            status => status,
-        };
-        add_part(&mut report, of_workloads);
+
+        report.include(of_workloads);
         Ok(report)
     }
 
@@ -48,7 +41,7 @@ impl Gate<'_> {
     ) -> Result<TierReport, GateError> {
         let found =
             self.compare(&mut self.pairings_to_count(built)?, &self.options_of(Tier::Instructions), progress);
-        Ok(without_passed(found.instructions))
+        Ok(found.instructions.without_passed())
     }
 
     fn pairings_to_count(&self, built: &BuiltPrograms) -> Result<Vec<Pairing>, GateError> {
@@ -63,9 +56,10 @@ impl Gate<'_> {
 
 /// Withdraws the verdicts on a closed loop whose sides behave differently, because that loop has only one seed.
 fn leave_to_workloads(report: &mut TierReport, row: &str) {
-    let verdicts = [FindingVerdict::Regressed, FindingVerdict::Improved];
-    let withdrawn =
-        report.findings.extract_if(.., |found| found.row == row && verdicts.contains(&found.verdict)).count();
+    let withdrawn = report
+        .findings
+        .extract_if(.., |found| found.row == row && (found.is_loss() || found.is_gain()))
+        .count();
     if withdrawn > 0 {
         report.judged -= withdrawn;
         report.notes.push(format!(

@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::noise::RecordedSides;
 use consensus_bench_compare::policy::{Policy, row, sampling_plan, with_tolerance_of_row};
-use consensus_bench_compare::verdict::Finding;
+use consensus_bench_compare::verdict::Change;
 
 const SIDES: [&str; 3] = ["base", "head", "copy"];
 const CPU: BlockQuantity = BlockQuantity::CPU;
@@ -52,7 +52,7 @@ fn in_order(rounds: &[NamedBlocks]) -> Vec<RoundReadings> {
 }
 
 /// Returns a comparison's finding on the CPU time of `commit`, as if these rounds were being measured.
-fn of_comparison(rounds: &[NamedBlocks], policy: &Policy, overrides: RuleOverrides) -> Finding {
+fn of_comparison(rounds: &[NamedBlocks], policy: &Policy, overrides: RuleOverrides) -> Change {
     let side = SideSetup { program: "".into(), protocol: "p".into(), settings: [].into() };
     let pairing = Pairing { host: Host::Processes, ..Pairing::new([side.clone(), side]) };
     let options = &CompareOptions { overrides, ..CompareOptions::new(policy) };
@@ -60,7 +60,7 @@ fn of_comparison(rounds: &[NamedBlocks], policy: &Policy, overrides: RuleOverrid
     let timing = pairing.with_listed(&[Benchmark::of(commit())]).timings(options, &mut found).remove(0);
     let result = &replay(&timing.spec.quantities, vec![in_order(rounds)], &options.sampling_plan())[0];
     timing.add_findings(&timing.spec.quantities, result, options, &mut found);
-    found.timings.findings.remove(0)
+    found.timings.findings[0].change().unwrap().clone()
 }
 
 #[test]

@@ -7,25 +7,25 @@ use std::path::PathBuf;
 use consensus_bench_explore::{ExploreError, FailingSeed, Violation, are_alike};
 use consensus_bench_run::suite::Registration;
 
-use super::{Proof, ProveError, shorten_build_error};
+use super::{ProveError, shorten_build_error};
 use crate::batch::Batch;
 use crate::error::GateError;
 use crate::options::{BASE, HEAD};
 use crate::sides::Checkouts;
-use consensus_bench_compare::verdict::{FindingVerdict, VerdictEffect};
+use consensus_bench_compare::verdict::{Finding, Tier, TierReport, VerdictEffect};
 
 /// Debug assertions are slow, so they get at most this many schedules of each kind.
 const MAX_SCHEDULES: u64 = 1_000;
-const REPRODUCE_SUFFIX: &str = " with CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true";
+const REPRODUCE_PREFIX: &str = "CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true ";
 
 /// Runs up to `count` schedules of each kind, until one has a violation that the base lacks.
 pub(super) fn run(
-    proof: &mut Proof,
     sides: &Checkouts<'_>,
     registration: &Registration,
     count: u64,
     progress: &impl Fn(&str),
-) -> Result<(), ProveError> {
+) -> Result<TierReport, ProveError> {
+    let mut report = TierReport::new(Tier::Safety);
     let name = &registration.name;
     let count = count.min(MAX_SCHEDULES);
     let build = |side| {
@@ -34,10 +34,10 @@ pub(super) fn run(
             .map_err(shorten_build_error)
     };
     let Some(head) = build(HEAD)? else {
-        proof.notes.push(format!(
+        report.notes.push(format!(
             "no schedule ran with debug assertions, because `{name}` is not in a library crate"
         ));
-        return Ok(());
+        return Ok(report);
     };
     let progress = &|what: &str| progress(&format!("with debug assertions: {what}"));
     let mut base = LazyBase { build: &|| build(BASE), program: None, violations: Vec::new() };
@@ -50,24 +50,24 @@ pub(super) fn run(
         judged += explored.schedules;
         let mut findings = batch.findings(name, &explored, VerdictEffect::Block);
         // The run without assertions has already reported the schedules that were cut off.
-        findings.retain(|one| one.verdict == FindingVerdict::Unsafe);
+        findings.retain(|one| one.harm().is_some());
         let commands =
-            findings.iter_mut().flat_map(|one| &mut one.schedule).flat_map(|schedule| &mut schedule.repeat);
-        commands.for_each(|command| *command += REPRODUCE_SUFFIX);
-        proof.safety.iter_mut().for_each(|report| report.findings.append(&mut findings));
+            findings.iter_mut().filter_map(Finding::schedule_mut).flat_map(|schedule| &mut schedule.repeat);
+        commands.for_each(|command| command.insert_str(0, REPRODUCE_PREFIX));
+        report.findings.append(&mut findings);
         if !explored.findings.is_empty() {
             break;
         }
     }
-    proof.notes.push(format!(
+    report.notes.push(format!(
         "{judged} of the schedules also ran with the debug assertions of the adapter and its library"
     ));
-    proof.notes.extend(
+    report.notes.extend(
         base.violations
             .iter()
             .map(|known| format!("violation ignored, because the base has it too: {known}")),
     );
-    Ok(())
+    Ok(report)
 }
 
 /// The base with debug assertions, which is built only when the head has failed one.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use consensus_bench_compare::verdict::{Fact, Finding, Tier, TierReport, VerdictEffect};
 use consensus_bench_process::child::run_for_answer;
 use serde::Serialize;
 
@@ -38,6 +39,17 @@ pub struct FailedTest {
     pub name: String,
     /// The first line of the failure message.
     pub reason: String,
+}
+
+impl Conformance {
+    /// Returns the failed tests as violations of a protocol.
+    pub(super) fn report(&self, protocol: &str) -> TierReport {
+        let violation = |test: &FailedTest| {
+            let row = format!("conformance/{protocol}/{}", test.name);
+            Finding::new(row, Fact::Violation(None), VerdictEffect::Block).because(&test.reason)
+        };
+        TierReport { findings: self.failed.iter().map(violation).collect(), ..TierReport::new(Tier::Safety) }
+    }
 }
 
 /// The files or packages that a change touches.

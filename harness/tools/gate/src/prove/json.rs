@@ -1,73 +1,77 @@
-//! The JSON form of a proof.
+//! The JSON form of a proof. Nothing reads it back.
 
+use consensus_bench_compare::verdict::{self, Objection, Omission, SideDescription, Tier};
+use consensus_bench_compare::view::json::TierReport;
 use consensus_bench_data::results::Machine;
 use serde::Serialize;
 
-use super::conformance::Conformance;
-use super::library::Library;
-use super::verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
-use consensus_bench_compare::verdict::SideDescription;
-use consensus_bench_compare::view::json::TierReport;
+use super::{Conformance, Library, Proof};
+
+const SCHEMA_VERSION: u32 = 1;
 
 /// The results for a change to one protocol. A missing result was not checked, because an earlier check had decided.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct ProofJson {
-    /// [`PROOF_SCHEMA_VERSION`] of the writer.
-    pub schema_version: u32,
-    /// The verdict.
-    pub verdict: ProofVerdict,
-    /// The protocol, by its name in the suite.
-    pub protocol: String,
-    /// The library behind it, with its version.
-    pub implementation: String,
-    /// The commit that the change is compared with.
-    pub base: SideDescription,
-    /// The change.
-    pub head: SideDescription,
-    /// The libraries that are patched in the head.
-    pub libraries: Vec<Library>,
-    /// The machine that ran the measurements.
-    pub machine: Machine,
-    /// Whether both commits build the same program.
-    pub same_program: bool,
-    /// The results of the counts in virtual time.
-    pub counts: Option<TierReport>,
-    /// The results of the conformance tests.
-    pub conformance: Option<Conformance>,
-    /// The results of the fault schedules.
-    pub safety: Option<TierReport>,
-    /// The number of schedules requested.
-    pub schedules: u64,
-    /// The number of plain schedules with a Byzantine replica, or zero if the protocol tolerates none.
-    pub byzantine_schedules: u64,
-    /// The timings of all benchmarks.
-    pub speed: Option<TierReport>,
-    /// Additional notes, one sentence each.
-    pub notes: Vec<String>,
-    /// The commands that reproduce the proof, in order.
-    pub reproduce: Vec<String>,
+#[derive(Serialize)]
+pub(crate) struct ProofJson<'a> {
+    schema_version: u32,
+    verdict: &'static str,
+    protocol: &'a str,
+    implementation: &'a str,
+    base: &'a Option<SideDescription>,
+    head: &'a SideDescription,
+    libraries: &'a [Library],
+    machine: &'a Machine,
+    same_program: bool,
+    /// The counts in virtual time, and the instructions.
+    counts: Option<TierReport>,
+    conformance: &'a Option<Conformance>,
+    safety: Option<TierReport>,
+    schedules: u64,
+    byzantine_schedules: u64,
+    speed: Option<TierReport>,
+    notes: Vec<&'a String>,
+    reproduce: &'a [String],
 }
 
-impl From<&Proof> for ProofJson {
-    fn from(proof: &Proof) -> ProofJson {
+impl<'a> From<&'a Proof> for ProofJson<'a> {
+    fn from(proof: &'a Proof) -> Self {
+        let report = &proof.report;
+        let same_program = report.findings().any(|finding| finding.omission() == Some(Omission::SameProgram));
+        let of = |tiers: &[Tier]| {
+            let parts = report.tiers.iter().filter(|one| tiers.contains(&one.tier) && !same_program).cloned();
+            let join = |mut all: verdict::TierReport, part: verdict::TierReport| {
+                let is_skipped = part.omission().is_some_and(Omission::is_excused);
+                all.include(if is_skipped {
+                    verdict::TierReport { status: all.status.clone(), ..part }
+                } else {
+                    part
+                });
+                all
+            };
+            parts.reduce(join).as_ref().map(TierReport::from)
+        };
         ProofJson {
-            schema_version: PROOF_SCHEMA_VERSION,
-            verdict: proof.verdict,
-            protocol: proof.protocol.clone(),
-            implementation: proof.implementation.clone(),
-            base: proof.base.clone(),
-            head: proof.head.clone(),
-            libraries: proof.libraries.clone(),
-            machine: proof.machine.clone(),
-            same_program: proof.same_program,
-            counts: proof.counts.as_ref().map(Into::into),
-            conformance: proof.conformance.clone(),
-            safety: proof.safety.as_ref().map(Into::into),
-            schedules: proof.schedules,
-            byzantine_schedules: proof.byzantine_schedules,
-            speed: proof.speed.as_ref().map(Into::into),
-            notes: proof.notes.clone(),
-            reproduce: proof.reproduce.clone(),
+            schema_version: SCHEMA_VERSION,
+            verdict: match report.decision().objection {
+                None => "proven",
+                Some(Objection::Violation) => "unsafe",
+                Some(objection) if objection.is_against_change() => "worse",
+                Some(_) => "undecided",
+            },
+            protocol: &proof.protocol,
+            implementation: &proof.implementation,
+            base: &report.base,
+            head: &report.head,
+            libraries: &proof.libraries,
+            machine: &report.machine,
+            same_program,
+            counts: of(&[Tier::Exact, Tier::Instructions]),
+            conformance: &proof.conformance,
+            safety: of(&[Tier::Safety]).filter(|_| proof.schedules[0] > 0),
+            schedules: proof.schedules[0],
+            byzantine_schedules: proof.schedules[1],
+            speed: of(&[Tier::Paired]),
+            notes: report.notes.iter().chain(report.tiers.iter().flat_map(|tier| &tier.notes)).collect(),
+            reproduce: &proof.reproduce,
         }
     }
 }

@@ -8,8 +8,8 @@ use super::{Proof, ProveError, unsafe_base_error};
 use crate::batch::Batch;
 use crate::error::GateError;
 use crate::sides::BuiltPrograms;
-use crate::tiers::empty_report;
-use consensus_bench_compare::verdict::{FindingVerdict, Tier, TierReport, VerdictEffect};
+
+use consensus_bench_compare::verdict::{Omission, Tier, TierReport, VerdictEffect};
 
 /// After a violation, the base runs at least this many schedules of the same kind, because a change of timing can move
 /// a bug of the base to other seeds.
@@ -22,14 +22,14 @@ pub(super) fn run(
     registration: &Registration,
     count: u64,
     progress: &impl Fn(&str),
-) -> Result<(), ProveError> {
+) -> Result<TierReport, ProveError> {
     let name = &registration.name;
     let batches =
         Batch::all(registration, count, count).map_err(|error| GateError::from(ExploreError::from(error)))?;
-    proof.schedules = batches.iter().map(|batch| batch.count).sum();
-    proof.byzantine_schedules =
-        batches.iter().filter(|batch| batch.byzantine > 0).map(|batch| batch.count).sum();
-    let mut report: TierReport = empty_report(Tier::Safety);
+    let total =
+        |is_meant: fn(&&Batch) -> bool| batches.iter().filter(is_meant).map(|batch| batch.count).sum();
+    proof.schedules = [total(|_| true), total(|batch| batch.byzantine > 0)];
+    let mut report = TierReport::new(Tier::Safety);
     for batch in batches {
         let explored = batch.run_in(&built.head, name, progress)?;
         report.judged += explored.schedules as usize;
@@ -41,18 +41,21 @@ pub(super) fn run(
         match again.run_in(&built.base, name, |what| progress(&format!("base: {what}"))) {
             Ok(of_base) => {
                 let found = again.findings(name, &of_base, VerdictEffect::Block);
-                if let Some(first) = found.iter().find(|found| found.verdict == FindingVerdict::Unsafe) {
+                if let Some(first) = found.iter().find(|found| found.harm().is_some()) {
                     return Err(unsafe_base_error(&first.details().unwrap_or_default()));
                 }
                 let run = of_base.schedules;
-                proof
+                report
                     .notes
                     .push(format!("the base has no violation in the first {run} schedules of this kind"));
             }
-            Err(error) => proof.notes.push(format!("the base could not run these schedules: {error}")),
+            Err(error) => report.notes.push(format!("the base could not run these schedules: {error}")),
         }
         break;
     }
-    proof.safety = Some(report);
-    Ok(())
+    if report.findings.is_empty() && (report.judged as u64) < proof.schedules[0] {
+        let reason = format!("only {} of {} schedules reached a verdict", report.judged, proof.schedules[0]);
+        return Ok(report.omitted(Omission::Error, reason));
+    }
+    Ok(report)
 }

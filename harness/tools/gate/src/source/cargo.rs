@@ -158,3 +158,18 @@ pub(super) fn built_programs(
     }
     Ok(Ok(ended.stdout.split(|&byte| byte == b'\n').filter_map(|line| artifact(line)?.executable).collect()))
 }
+
+/// Returns the first error that cargo or the compiler printed, with its location or its cause.
+pub(crate) fn first_error(printed: &str) -> String {
+    let lines: Vec<&str> = printed.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let begin = lines.iter().position(|line| line.starts_with("error")).unwrap_or(0);
+    let Some(first) = lines.get(begin) else { return "cargo printed no error message".into() };
+    let first = first.strip_prefix("error: ").unwrap_or(first);
+    let place = lines.get(begin + 1).and_then(|line| line.strip_prefix("--> "));
+    let cause = lines.iter().rposition(|line| *line == "Caused by:").and_then(|index| lines.get(index + 1));
+    match (place, cause) {
+        (Some(place), _) => format!("{first} ({place})"),
+        (None, Some(cause)) => format!("{first}: {cause}"),
+        (None, None) => first.into(),
+    }
+}
