@@ -1,6 +1,6 @@
 //! Time per commit in a closed loop with 1, 64 and 256 clients.
 //!
-//! `LOOPS` in `harness/judge/src/benchmark.rs` defines `commit`.
+//! `LOOPS` in `harness/compare/src/benchmark.rs` defines `commit`.
 
 use consensus_bench_suite::{FAMILIES, suite};
 

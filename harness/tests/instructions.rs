@@ -7,15 +7,16 @@ use std::hint::black_box;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{self, ExitCode};
-use std::sync::Arc;
-use std::{env, fs};
+use std::sync::{Arc, Once};
+use std::{env, fs, thread};
 
 use consensus_bench::cli;
 use consensus_bench::suite::Suite;
 
 include!("../../protocols/consensus-bench-protocol/example.rs");
 
-/// The last byte is the change of this program: `0` for none, `C` for a checksum, and `F` for a failure under `EAGER`.
+/// The last byte is the change of this program: `0` for none, `C` for a checksum, `F` for a failure under `EAGER`, and `T` for a
+/// thread.
 static CHANGE: [u8; 27] = *b"the change of this program0";
 const EAGER: Tunable = Tunable::flag("eager_flag", false);
 /// Both sides fail under this setting.
@@ -35,6 +36,10 @@ impl Protocol for Changed {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        if change() == b'T' {
+            static POOL: Once = Once::new();
+            POOL.call_once(|| drop(thread::spawn(|| thread::sleep(std::time::Duration::MAX))));
+        }
         if spec.settings.get(&BROKEN) == 1.0 || spec.settings.get(&EAGER) == 1.0 && change() == b'F' {
             return Err(LaunchError::Library("it never starts".into()));
         }
@@ -127,6 +132,14 @@ fn more_instructions_block_with_their_function_and_are_counted_once(at: &Folder,
     assert!(other.contains("callgrind can't count changed"), "{other}");
 }
 
+fn a_library_with_threads_is_not_counted(at: &Folder, search_path: &str) {
+    if consensus_bench_callgrind::valgrind_version().is_none() {
+        return skip::unavailable("it needs valgrind: `apt-get install valgrind`");
+    }
+    let printed = at.compare("threaded", OF_INSTRUCTIONS, search_path, 0);
+    assert!(printed.contains("starts threads"), "{printed}");
+}
+
 fn without_valgrind_a_note_says_what_is_not_seen(at: &Folder) {
     let printed = at.compare("checksum", OF_INSTRUCTIONS, "/nowhere", 0);
     assert!(
@@ -136,7 +149,7 @@ fn without_valgrind_a_note_says_what_is_not_seen(at: &Folder) {
 }
 
 fn a_setting_blocks_if_only_the_head_fails_under_it(at: &Folder, search_path: &str) {
-    let printed = at.compare("failing", OF_SETTINGS, search_path, 5);
+    let printed = at.compare("failing", OF_SETTINGS, search_path, 1);
     assert!(printed.contains("small_writes/changed/eager_flag=1"), "{printed}");
     assert!(printed.contains("/changed --set 'eager_flag=1'"), "{printed}");
     let printed = at.compare("checksum", OF_SETTINGS, search_path, 0);
@@ -156,11 +169,12 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let at = Folder(tempfile::tempdir().unwrap());
-    for (name, change) in [("base", b'0'), ("checksum", b'C'), ("failing", b'F')] {
+    for (name, change) in [("base", b'0'), ("checksum", b'C'), ("failing", b'F'), ("threaded", b'T')] {
         at.write_side(name, change);
     }
     let search_path = env::var("PATH").unwrap();
     more_instructions_block_with_their_function_and_are_counted_once(&at, &search_path);
+    a_library_with_threads_is_not_counted(&at, &search_path);
     without_valgrind_a_note_says_what_is_not_seen(&at);
     a_setting_blocks_if_only_the_head_fails_under_it(&at, &search_path);
     ExitCode::SUCCESS

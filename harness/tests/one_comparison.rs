@@ -346,6 +346,17 @@ fn a_broken_policy_is_refused_before_any_measurement(at: &Workspace) {
     }
 }
 
+fn the_failures_of_a_new_protocol_are_not_known() {
+    let at = Workspace::new("wider");
+    let gate = "gate --base main --tier safety --protocol bold";
+    let [printed, _] = at.call("wider", gate, 6);
+    assert!(printed.starts_with("Blocked: bold"), "{printed}");
+    let entry = printed[printed.find("[[finding]]").unwrap()..].split("\n\n").next().unwrap();
+    at.write("ci/accepted.toml", entry);
+    at.commit("wider");
+    assert!(at.call("wider", gate, 0)[0].starts_with("Passed, if the reviewer agrees"));
+}
+
 /// Makes each step fail in turn, in comparisons that pass otherwise, and without `--fail-on-regression`.
 fn no_command_passes_if_a_step_fails() {
     let at = Workspace::new("better");
@@ -429,6 +440,9 @@ fn main() -> ExitCode {
                 ["flushes", "kept_bytes"].map(String::from).into_iter().zip(values).collect(),
             )
             .unwrap();
+        if std::env::var(SIDE).as_deref() == Ok("wider") {
+            suite.register("bold", Arc::new(Reference), BTreeMap::new()).unwrap();
+        }
         let is_bench = std::env::args().any(|argument| argument == "--bench");
         return if is_bench { bench::overview_of(&[], &suite) } else { cli::main(&suite) };
     }
@@ -442,6 +456,7 @@ fn main() -> ExitCode {
     criterion_targets_follow_the_rules_of_baselines(&at);
     a_gain_a_loss_a_violation_and_a_failure_get_one_decision(&at);
     a_broken_policy_is_refused_before_any_measurement(&at);
+    the_failures_of_a_new_protocol_are_not_known();
     no_command_passes_if_a_step_fails();
     ExitCode::SUCCESS
 }

@@ -35,6 +35,10 @@ fn committed_schedule_is_replayed_and_reported_in_the_comment() {
     let said = gate(&moved, 0).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(said.contains("a.schedule passes, but no longer reaches its situation"), "{said}");
     assert!(gate("format 1\nprotocol raft-rs\nreplicas three", 1).contains("a.schedule: line 3"));
+    repository.write("ci/schedules/a.schedule", &panics.replace("protocol raft-rs", "protocol renamed"));
+    let output = repository.run("gate --tier safety");
+    let said = text(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(output.status.code() == Some(1) && said.contains("there is no protocol renamed"), "{said}");
 }
 
 #[test]
@@ -64,9 +68,9 @@ fn accepted_finding_is_shown_and_covers_no_other() {
     let report: serde_json::Value =
         serde_json::from_slice(&repository.run("gate --protocol raft-rs --tier safety --format json").stdout)
             .unwrap();
-    let violation = &report["tiers"][0]["findings"][0]["reason"];
+    let (violation, _) = report["tiers"][0]["findings"][0]["reason"].as_str().unwrap().split_once("; `").unwrap();
     let known = format!(
-        "[[finding]]\nprotocol = 'raft-rs'\nschedule = 'ci/schedules/a.schedule'\nviolation = {violation}\nreason = 'reported to @everyone'"
+        "[[finding]]\nprotocol = 'raft-rs'\nschedule = 'ci/schedules/a.schedule'\nviolation = {violation:?}\nreason = 'reported to @everyone'"
     );
     repository.write("ci/accepted.toml", &known.replace("a.schedule", "b.schedule"));
     assert!(gate(6).contains("line 1 nearly matches: its `schedule` differs"));

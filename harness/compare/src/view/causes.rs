@@ -17,8 +17,8 @@ use super::words::{harm_done, listed, sanitize, verdict_name};
 const MAX_EFFECTS: usize = 3;
 /// The most causes of one severity that a summary lists. Each severity has its own limit, so that none crowds out another.
 const MAX_CAUSES: usize = 8;
-/// The most characters of a reason in a summary. A run lists every violation, but the first is enough here.
-const MAX_REASON_CHARS: usize = 400;
+/// The most characters of a violation in a summary. A run lists every violation, but the first is enough here.
+const MAX_VIOLATION_CHARS: usize = 400;
 /// The words with which a run begins a violation.
 const ALARM: &str = "SAFETY VIOLATION: ";
 
@@ -285,7 +285,8 @@ fn story_of(finding: &Finding) -> &[String] {
 fn describe_others(values: &[Value<'_>], is_whole: bool) -> (String, Vec<String>) {
     let first = values[0];
     let mut reason = first.remark().replace(ALARM, "");
-    if let Some((end, _)) = reason.char_indices().nth(MAX_REASON_CHARS).filter(|_| !is_whole) {
+    let is_cut = !is_whole && first.finding.harm().is_some();
+    if let Some((end, _)) = reason.char_indices().nth(MAX_VIOLATION_CHARS).filter(|_| is_cut) {
         reason.replace_range(end.., "…");
     }
     let reason = if reason.is_empty() { reason } else { format!(": {reason}") };

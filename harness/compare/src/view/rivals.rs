@@ -11,7 +11,8 @@ use super::words::{sanitize, sides};
 use crate::benchmark::COMMIT;
 use crate::verdict::{Report, Tier};
 
-/// Returns the values that the table shows: the timings outside the workloads, and the largest difference of each other cost.
+/// Returns the values that the table shows: the timings outside the workloads, and the largest difference of each other cost in each
+/// mode of reads.
 fn shown(report: &Report) -> Vec<Value<'_>> {
     let mut all: Vec<Value<'_>> =
         values(report).filter(|value| value.is_cost() && value.sides().iter().all(Option::is_some)).collect();
@@ -26,7 +27,7 @@ fn shown(report: &Report) -> Vec<Value<'_>> {
     };
     all.sort_by(|a, b| key(a).cmp(&key(b)).then(b.finding.size().total_cmp(&a.finding.size())));
     let mut costs = BTreeSet::new();
-    all.retain(|value| costs.insert(value.cost()) || is_of_load(value));
+    all.retain(|value| costs.insert((value.finding.row.subject(), value.cost())) || is_of_load(value));
     all
 }
 
