@@ -151,7 +151,7 @@ fn without_valgrind_a_note_says_what_is_not_seen(at: &Folder) {
 fn a_setting_blocks_if_only_the_head_fails_under_it(at: &Folder, search_path: &str) {
     let printed = at.compare("failing", OF_SETTINGS, search_path, 1);
     assert!(printed.contains("small_writes/changed/eager_flag=1"), "{printed}");
-    assert!(printed.contains("/changed --set 'eager_flag=1'"), "{printed}");
+    assert!(printed.contains("--scenario 'small_writes/changed/eager_flag=1'"), "{printed}");
     let printed = at.compare("checksum", OF_SETTINGS, search_path, 0);
     assert!(printed.contains("changed is not compared with broken_flag=1"), "{printed}");
     assert!(printed.contains("with eager_flag=1, which the head refuses"), "{printed}");

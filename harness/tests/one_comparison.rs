@@ -234,8 +234,8 @@ fn all_four_commands_agree(at: &Workspace) {
     assert_eq!(named["over_tcp/known cpu_ns_per_commit"].0, 0.95);
     assert!(!of_gate.contains_key("wide_area/known total_flushes"));
     let benchmarks: BTreeSet<&str> = of_gate.keys().filter_map(|name| name.split('/').next()).collect();
-    // The loss of held heap has ended the comparison, except where it could cost far more.
-    assert_eq!(benchmarks, ["commit", "long_life", "mine", "small_writes", "wide_area", "with_log"].into());
+    // The loss of held heap has ended the comparison, and one finding stands for the other timings.
+    assert_eq!(benchmarks, ["commit", "mine", "others", "small_writes", "wide_area", "with_log"].into());
 
     assert_eq!(at.verdicts("prove --protocol known --base main --seeds 1"), of_gate);
     assert_eq!(at.verdicts("compare target/base target/head"), of_gate);
@@ -440,7 +440,8 @@ fn main() -> ExitCode {
                 ["flushes", "kept_bytes"].map(String::from).into_iter().zip(values).collect(),
             )
             .unwrap();
-        if std::env::var(SIDE).as_deref() == Ok("wider") {
+        // A side repeats its schedules in this program, without its variable.
+        if matches!(std::env::var(SIDE).as_deref(), Ok("wider") | Err(_)) {
             suite.register("bold", Arc::new(Reference), BTreeMap::new()).unwrap();
         }
         let is_bench = std::env::args().any(|argument| argument == "--bench");

@@ -10,6 +10,7 @@ mod waiting;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -18,6 +19,7 @@ use std::time::Duration;
 use consensus_bench_load::interrupt;
 use consensus_bench_owned::Temporary;
 pub use protocol_live::die_with_parent_in_foreground;
+use rustix::process::Signal;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -57,6 +59,9 @@ pub enum ChildError {
     Unsafe { reason: String },
     #[error("{}: {reason}", program.display())]
     Failed { program: PathBuf, reason: String },
+    /// The program was killed from outside, as the kernel does if memory runs out. That shows nothing about its request.
+    #[error("{}: {reason}", program.display())]
+    Killed { program: PathBuf, reason: String },
     /// The program was ended at its time limit.
     #[error("{}: {reason}", program.display())]
     TimedOut { program: PathBuf, reason: String },
@@ -70,7 +75,9 @@ impl ChildError {
         match self {
             ChildError::NotStarted { source, .. } => format!("its program can't be started: {source}"),
             ChildError::NotUnderstood { reason, .. } => format!("its program can't measure this: {reason}"),
-            ChildError::Failed { reason, .. } | ChildError::TimedOut { reason, .. } => reason.clone(),
+            ChildError::Failed { reason, .. }
+            | ChildError::Killed { reason, .. }
+            | ChildError::TimedOut { reason, .. } => reason.clone(),
             other => other.to_string(),
         }
     }
@@ -141,6 +148,9 @@ pub fn answer_of(
         Some(EXIT_OK) => Ok(ended.answer()),
         Some(EXIT_USAGE) => Err(ChildError::NotUnderstood { program, reason }),
         Some(EXIT_UNSAFE) => Err(ChildError::Unsafe { reason: reason.replace("SAFETY VIOLATION: ", "") }),
+        _ if ended.status.signal() == Some(Signal::KILL.as_raw()) => {
+            Err(ChildError::Killed { program, reason })
+        }
         _ => Err(ChildError::Failed { program, reason }),
     }
 }

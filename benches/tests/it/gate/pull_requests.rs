@@ -68,9 +68,10 @@ fn accepted_finding_is_shown_and_covers_no_other() {
     let report: serde_json::Value =
         serde_json::from_slice(&repository.run("gate --protocol raft-rs --tier safety --format json").stdout)
             .unwrap();
-    let (violation, _) = report["tiers"][0]["findings"][0]["reason"].as_str().unwrap().split_once("; `").unwrap();
+    let (violation, _) =
+        report["tiers"][0]["findings"][0]["reason"].as_str().unwrap().split_once("; `").unwrap();
     let known = format!(
-        "[[finding]]\nprotocol = 'raft-rs'\nschedule = 'ci/schedules/a.schedule'\nviolation = {violation:?}\nreason = 'reported to @everyone'"
+        "[[finding]]\nprotocol = 'raft-rs'\nschedule = 'a.schedule'\nviolation = {violation:?}\nreason = 'reported to @everyone'"
     );
     repository.write("ci/accepted.toml", &known.replace("a.schedule", "b.schedule"));
     assert!(gate(6).contains("line 1 nearly matches: its `schedule` differs"));

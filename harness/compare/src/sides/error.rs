@@ -53,9 +53,10 @@ impl ComparisonError {
             ChildError::NotUnderstood { .. } if side != HEAD => (SideFailure::Unsupported, error.reason()),
             ChildError::Unsafe { .. } => (SideFailure::Unsafe, error.reason()),
             ChildError::TimedOut { .. } => (SideFailure::TimedOut, error.reason()),
-            ChildError::Failed { .. } | ChildError::NotStarted { .. } | ChildError::NotUnderstood { .. } => {
-                (SideFailure::Failed, error.reason())
-            }
+            ChildError::Failed { .. }
+            | ChildError::Killed { .. }
+            | ChildError::NotStarted { .. }
+            | ChildError::NotUnderstood { .. } => (SideFailure::Failed, error.reason()),
         };
         if side == HEAD { ComparisonError::Head(how, reason) } else { ComparisonError::Base(how, reason) }
     }
