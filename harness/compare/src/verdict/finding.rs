@@ -55,6 +55,7 @@ pub enum Fact {
 
 /// A difference from the committed counts.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "a `Fact` is as large in any case")]
 pub enum Drift {
     /// A count differs.
     Count(Change),
