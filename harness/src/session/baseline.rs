@@ -190,7 +190,7 @@ impl Session {
     fn command_again(&self, report: &Judged) -> String {
         let base = as_typed(report.base.as_ref().map_or("", |base| &base.name));
         match (report.row_to_repeat(), &self.options.call) {
-            (_, None) => typed_command(&["--save-baseline"]),
+            (_, None) if !self.is_overview() => typed_command(&["--save-baseline"]),
             (Some(row), _) if self.is_overview() && row.setting().is_none() => {
                 format!("cargo bench -- --baseline {base} --exact {}", as_typed(row))
             }

@@ -103,9 +103,9 @@ impl Metadata {
         Metadata::for_this_host(folder, graph_flags(arguments))
     }
 
-    /// Reads the metadata like `of_build`, but neither changes the lock file nor uses the network.
+    /// Reads the metadata like `of_build`, but leaves the lock file as it is. Cargo may download packages that no build has needed.
     pub(crate) fn of_locked_build(folder: &Path, arguments: &[String]) -> Result<Metadata, String> {
-        Metadata::for_this_host(folder, [graph_flags(arguments), vec!["--frozen"]].concat())
+        Metadata::for_this_host(folder, [graph_flags(arguments), vec!["--locked"]].concat())
     }
 
     fn for_this_host(folder: &Path, flags: Vec<&str>) -> Result<Metadata, String> {
