@@ -23,13 +23,13 @@
 //! - Every replica [applies](AppliedLog::apply) the same commands in the same [`Slot`]s. Commands are identified by
 //!   their [`CommandId`] rather than by their position in a log, because ids survive a change of leader.
 //! - State that must survive a crash is stored as a [`Replica::Record`]. Messages that rely on that state being durable
-//!   are sent with [`Effects::send_after_sync`].
+//!   are sent with [`Effects::send_after_sync`], or through [`Syncs`].
 //! - A fault that the adapter cannot inject is reported as *unsupported*.
 //!
 //! # A complete protocol
 //!
-//! In this example, a primary numbers the commands, sends them to its backups, and delivers each command once all
-//! backups have it. To stay short, the protocol tolerates no faults.
+//! In this example, an elected primary copies its log to its backups, and delivers what a majority has saved. The module
+//! `library` stands in for your library, and the rest is its adapter.
 //!
 //! ```
 #![doc = include_str!("../example.rs")]
@@ -43,18 +43,16 @@
 //! for id in 0..100 {
 //!     submit_and_wait(&*cluster, Command::new(CommandId(id), b"hello")).await.expect("committed");
 //! }
-//! let log = &cluster.audit()[0].1;
-//! assert_eq!((log.delivered(), log.duplicates()), (100, 0));
-//! // One Accept and one Accepted per backup and command: 2 (n - 1) messages.
-//! assert_eq!(cluster.observe().total().of(MessageKind::Protocol).messages, 400);
+//! assert!(cluster.audit().iter().any(|(_, log)| log.delivered() == 100));
 //! cluster.stop().await;
 //!
-//! // In virtual time: a commit takes two delays of 10 ms.
+//! // In virtual time: once a primary is elected, a commit takes two delays of 10 ms.
 //! let mut simulation = PrimaryBackup.simulate(&SimulationSpec::uniform(3, Duration::from_millis(10), 1))?;
-//! simulation.submit(Time(0), Command::new(CommandId(0), b"hello"), Time(1_000_000_000));
-//! assert!(simulation.run_until_answer(Time(1_000_000_000)));
-//! let answered = simulation.take_answers()[0];
-//! assert_eq!((answered.outcome, answered.answered), (Ok(Slot(0)), Time(20_000_000)));
+//! let sent = Time(0) + Duration::from_secs(10);
+//! simulation.run_until(sent);
+//! simulation.submit(sent, Command::new(CommandId(0), b"hello"), Time(u64::MAX));
+//! assert!(simulation.run_until_answer(Time(u64::MAX)));
+//! assert_eq!(simulation.take_answers()[0].answered, sent + Duration::from_millis(20));
 //! # Ok::<(), LaunchError>(()) }).unwrap();
 //! ```
 
@@ -115,6 +113,7 @@ pub mod simulation;
 mod state_data;
 mod storage;
 mod submit;
+mod syncs;
 mod timers;
 mod timing;
 mod tunable;
@@ -174,6 +173,7 @@ pub use simulation::{Answered, Costs, SharedCores, SimulatedCluster, Simulation,
 pub use state_data::MOST_STATE_BYTES;
 pub use storage::{FaultyDisk, OpenLog, Records, Recovered, StorageSpec, Store, Wal};
 pub use submit::{SUBMIT_DEADLINE, submit_and_wait};
+pub use syncs::Syncs;
 pub use timers::Timers;
 pub use timing::Timing;
 pub use tunable::{LiveError, Scale, Tunable, not_whole};

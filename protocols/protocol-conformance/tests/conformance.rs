@@ -1,5 +1,21 @@
-//! Runs the conformance checks on the contract's example, with and without virtual time.
+//! Runs the conformance checks on the contract's example, and on a toy with and without virtual time.
 
+mod example {
+    include!("../../consensus-bench-protocol/example.rs");
+
+    /// The example, under a name that tells its checks from the toy's.
+    pub struct Example;
+
+    impl Protocol for Example {
+        fn descriptor(&self) -> Descriptor {
+            Descriptor { name: "example", ..PrimaryBackup.descriptor() }
+        }
+
+        fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+            PrimaryBackup.replicas(spec)
+        }
+    }
+}
 mod toy;
 
 use std::sync::Arc;
@@ -9,7 +25,7 @@ use protocol_conformance::Checks;
 use protocol_core::{Cluster, Descriptor, LaunchError, LaunchSpec, Protocol};
 use toy::{InRealTimeOnly, Slip, WithSlip};
 
-/// The example without virtual time, under a name that tells its checks from the others.
+/// The toy without virtual time, under a name that tells its checks from the others.
 struct Renamed(InRealTimeOnly);
 
 #[async_trait]
@@ -25,6 +41,7 @@ impl Protocol for Renamed {
 
 fn main() -> std::process::ExitCode {
     protocol_conformance::run([
+        Checks::of(example::Example).schedules(20),
         Checks::of(WithSlip(Slip::None)),
         Checks::of(Renamed(InRealTimeOnly(WithSlip(Slip::None)))),
     ])

@@ -14,7 +14,7 @@ use omnipaxos::util::{FlexibleQuorum, LogEntry, NodeId};
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 use protocol_core::{
     Application, Boot, Command, CommandId, Effects, InnerState, Input, LaunchError, Rejection, Replica,
-    ReplicaId, Settings, Slot, StorageSpec, SyncToken, Time, TimerId, Timing, View, Wire,
+    ReplicaId, Settings, Slot, StorageSpec, Syncs, Time, TimerId, Timing, View, Wire,
 };
 
 use crate::election::{Promises, Stranded, Verdict};
@@ -59,8 +59,7 @@ pub struct OmniReplica {
     stranded: Stranded,
     /// The buffer for outgoing messages. It is empty between rounds, and kept to reuse its allocation.
     outgoing: Vec<Message<Proposal>>,
-    last_sync: SyncToken,
-    durable_up_to: SyncToken,
+    syncs: Syncs,
     known_view: (Ballot, Option<ReplicaId>),
     applied: usize,
     bytes_since_checkpoint: usize,
@@ -132,8 +131,8 @@ impl OmniReplica {
             promises: Promises::default(),
             stranded: Stranded::default(),
             outgoing: Vec::new(),
-            last_sync: SyncToken(0),
-            durable_up_to: SyncToken(0),
+            // Without a log the store has no records.
+            syncs: Syncs::new(true),
             known_view: (Ballot::default(), None),
             applied: 0,
             bytes_since_checkpoint: 0,
@@ -244,20 +243,19 @@ impl OmniReplica {
 
     fn persist(&mut self, effects: &mut Effects<Self>) {
         let only_decided = |change: &Change| matches!(change, Change::Decided(_));
-        let mut must_sync = false;
+
         for record in self.store.take_records() {
-            must_sync |= !record.0.iter().all(only_decided);
+            if !record.0.iter().all(only_decided) {
+                self.syncs.require();
+            }
             self.bytes_since_checkpoint += record.encoded_len();
             effects.persist(record);
         }
-        if must_sync {
-            self.last_sync = SyncToken(self.last_sync.0 + 1);
-            effects.sync(self.last_sync);
-        }
+        self.syncs.end_round(effects);
     }
 
     fn send(&mut self, effects: &mut Effects<Self>) {
-        let hold = (self.durable_up_to < self.last_sync).then_some(self.last_sync);
+        let hold = self.syncs.pending();
         self.node.take_outgoing_messages(&mut self.outgoing);
         for message in self.outgoing.drain(..) {
             let Some(to) = replica_of(message.get_receiver(), self.replicas) else { continue };
@@ -358,7 +356,7 @@ impl Replica for OmniReplica {
             // The end of a heartbeat round detects unreachable peers, and only the driver's tunables can change during
             // a run.
             Input::Tune { .. } | Input::Link { up: false, .. } | Input::Corrupt(_) => {}
-            Input::Synced(token) => self.durable_up_to = token,
+            Input::Synced(token) => self.syncs.synced(token),
         }
     }
 

@@ -7,7 +7,7 @@ use malachitebft_core_consensus::{
     ConsensusMsg, Effect, Input, LivenessMsg, MisbehaviorEvidence, Resumable, Resume, SignedConsensusMsg,
 };
 use malachitebft_core_types::{CommitCertificate, LinearTimeouts, Round, SignedMessage, Value};
-use protocol_core::{Command, Misbehaviour, Pool, ReplicaId, SyncToken, Time, View, Wire};
+use protocol_core::{Command, Misbehaviour, Pool, ReplicaId, Syncs, Time, View, Wire};
 
 use crate::certificates::{check_commit, check_polka, check_round};
 use crate::context::{Batch, BatchId, Chain, Height, Proposal};
@@ -48,11 +48,7 @@ pub(crate) struct Host {
     /// The last batch of this height that passed validation.
     checked: Option<BatchId>,
     accused: BTreeSet<(ReplicaId, &'static str)>,
-    /// The last sync that was requested. `synced` is the last one that completed.
-    asked: SyncToken,
-    synced: SyncToken,
-    /// Whether messages are waiting for the sync that the end of this round will request.
-    wants_sync: bool,
+    pub(crate) syncs: Syncs,
 }
 
 impl Host {
@@ -81,9 +77,7 @@ impl Host {
             failed_rounds: 0,
             checked: None,
             accused: BTreeSet::new(),
-            asked: SyncToken(0),
-            synced: SyncToken(0),
-            wants_sync: false,
+            syncs: Syncs::new(durable),
         }
     }
 
@@ -184,25 +178,15 @@ impl Host {
 
     /// Broadcasts a message once the records that it depends on are durable.
     fn publish(&mut self, message: TendermintMessage, effects: &mut Queues) {
-        if !self.durable {
-            return effects.broadcast(self.me, self.replicas, &message);
-        }
-        self.wants_sync = true;
+        self.syncs.require();
         for to in ReplicaId::all(self.replicas).filter(|&to| to != self.me) {
-            effects.send_after_sync(self.pending_sync(), to, message.clone());
+            self.syncs.send(effects, to, message.clone());
         }
-    }
-
-    fn pending_sync(&self) -> SyncToken {
-        SyncToken(self.asked.0 + u64::from(self.wants_sync))
     }
 
     /// Requests the sync that this round's messages are waiting for, and reports the cryptographic operations.
     pub(crate) fn end_round(&mut self, effects: &mut Queues) {
-        if std::mem::take(&mut self.wants_sync) {
-            self.asked = SyncToken(self.asked.0 + 1);
-            effects.sync(self.asked);
-        }
+        self.syncs.end_round(effects);
         let (made, checked) = self.keys.take_counts();
         let (signatures, codes) = self.keys.take_seal_counts();
         match self.keys.authentication() {
@@ -222,13 +206,9 @@ impl Host {
         }
     }
 
-    pub(crate) fn synced(&mut self, token: SyncToken) {
-        self.synced = token;
-    }
-
     /// Returns whether the records behind all published messages are durable.
     pub(crate) fn is_synced(&self) -> bool {
-        !self.durable || self.synced >= self.pending_sync()
+        self.syncs.pending().is_none()
     }
 
     /// Logs an input that the library must replay after a restart.

@@ -14,8 +14,8 @@ use malachitebft_core_types::{
     VoteExtensionPolicy, VotingPower,
 };
 use protocol_core::{
-    Boot, Byzantine, Command, Effects, Input, LaunchError, Rejection, Replica, ReplicaId, StorageSpec,
-    SyncToken, Time, TimerId, View,
+    Boot, Byzantine, Command, Effects, Input, LaunchError, Rejection, Replica, ReplicaId, StorageSpec, Time,
+    TimerId, View,
 };
 
 use crate::LARGEST_BATCH;
@@ -433,7 +433,7 @@ impl Replica for TendermintReplica {
                 effects.send(peer, TendermintMessage::Status(self.host.ledger.next()));
             }
             Input::Tune { .. } | Input::Link { up: false, .. } | Input::Corrupt(_) => {}
-            Input::Synced(SyncToken(token)) => self.host.synced(SyncToken(token)),
+            Input::Synced(token) => self.host.syncs.synced(token),
         }
     }
 

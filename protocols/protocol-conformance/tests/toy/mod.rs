@@ -1,4 +1,4 @@
-//! The contract's example as a first-time author's adapter, with optional mistakes.
+//! A first-time author's adapter of a protocol that tolerates no fault, with optional mistakes.
 
 #![allow(
     dead_code,
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-include!("../../../consensus-bench-protocol/example.rs");
+include!("primary_backup.rs");
 
 /// A mistake in the adapter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
