@@ -8,7 +8,7 @@ use consensus_bench_compare::counts::side::WorkloadsError;
 use consensus_bench_compare::request::{ChildRequest, HARNESS_VERSION};
 use consensus_bench_compare::timings::measure_row_block;
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_explore::{ExploreError, ScheduleSeries, TraceRequest};
+use consensus_bench_explore::TraceRequest;
 use consensus_bench_gate::instructions::count_work;
 use consensus_bench_gate::run_schedules;
 use consensus_bench_process::child::{VARIABLE, enable_child_requests};
@@ -21,6 +21,7 @@ use consensus_bench_run::job::Limits;
 use consensus_bench_run::runner::RunError;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
+use consensus_bench_schedules::{ExploreError, ScheduleSeries};
 use thiserror::Error;
 
 /// The reason why a child process could not answer.

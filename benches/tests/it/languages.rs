@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use consensus_bench_explore::{Promise, Schedule, ScheduleParameters};
+use consensus_bench_schedules::{Promise, Schedule, ScheduleParameters};
 use protocol_core::{Settings, patient};
 use serde_json::Value;
 use skip::{has, has_python};

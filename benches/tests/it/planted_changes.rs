@@ -7,9 +7,9 @@ use std::time::Duration;
 use consensus_bench::scenario::parse;
 use consensus_bench::suite::Suite;
 use consensus_bench_data::results::Outcome;
-use consensus_bench_explore::{Promise, Schedule, ScheduleEvent, ScheduleParameters};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::workloads::{CodePath, Workload, WorkloadOutcome};
+use consensus_bench_schedules::{Promise, Schedule, ScheduleEvent, ScheduleParameters};
 use protocol_core::{
     Application, Change, ClusterSpec, Command, CommandId, Descriptor, DriverOptions, Effects, Input,
     LaunchError, Members, Protocol, Replica, ReplicaId, Replicas, Settings, Slot, Time,

@@ -2,7 +2,7 @@
 //! adapters cannot be configured to have these bugs, so the tests build replicas with rules that the adapters refuse,
 //! or remove records before a restart.
 
-use consensus_bench_explore::{Promise, Schedule, ScheduleParameters, minimize};
+use consensus_bench_schedules::{Promise, Schedule, ScheduleParameters, minimize};
 use protocol_core::{
     ClientRule, ClusterSpec, Descriptor, DriverOptions, LaunchError, Protocol, Replicas, Settings,
 };

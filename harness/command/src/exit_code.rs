@@ -7,6 +7,7 @@ use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_UNSAFE, EXIT_
 use consensus_bench_run::costs::CalibrationError;
 use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::SuiteError;
+use consensus_bench_schedules::ExploreError;
 use consensus_bench_store::{StoreError, exit_code_of};
 use protocol_core::LaunchError;
 
@@ -31,6 +32,11 @@ macro_rules! exit_codes {
 }
 
 exit_codes! {
+    ExploreError {
+        ExploreError::Launch(error) => error.exit_code(),
+        ExploreError::Fault(_) => EXIT_TOOL,
+    }
+
     ScenarioError { _ => EXIT_USAGE }
     SuiteError { _ => EXIT_USAGE }
     TopologyError { _ => EXIT_USAGE }

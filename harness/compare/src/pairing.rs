@@ -12,7 +12,7 @@ use consensus_bench_callgrind::has_line_tables;
 use consensus_bench_data::metric::TOTAL_INSTRUCTIONS;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_process::child::{QUICK, ask};
-use consensus_bench_run::place::{is_program, is_server};
+use consensus_bench_run::place::is_server;
 use consensus_bench_run::reading::{ReadMode, read_modes};
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::{PATHS, Workload};
@@ -80,7 +80,7 @@ impl Host {
     pub fn of(protocol: &Registration) -> Host {
         match &*protocol.protocol {
             behind if is_server(behind) => Host::Servers,
-            behind if is_program(behind) || protocol.place.is_some() => Host::Processes,
+            behind if behind.is_program() || protocol.place.is_some() => Host::Processes,
             _ => Host::Library,
         }
     }

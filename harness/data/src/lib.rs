@@ -3,8 +3,6 @@
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 pub mod analysis;
-pub mod behaviour;
-pub mod escape;
 pub mod exact_values;
 pub mod files;
 pub mod machine;
@@ -25,3 +23,5 @@ pub mod task;
 pub mod text;
 pub mod threshold;
 pub mod topology;
+
+pub use consensus_bench_common::{behaviour, escape};

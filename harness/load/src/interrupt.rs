@@ -1,20 +1,15 @@
 //! Handles Ctrl-C and termination signals. After the first signal, a run stops as soon as it can and keeps its results.
 
 use std::io::Write;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+
+pub use consensus_bench_common::interrupt::{is_overdue, receive, request, requested};
 
 /// The exit status that shells use after an interrupt.
 pub const EXIT_INTERRUPTED: u8 = 130;
 
-static REQUESTED: AtomicBool = AtomicBool::new(false);
-static REQUESTED_AT: OnceLock<Instant> = OnceLock::new();
 /// The code with which a second signal ends the process.
 static EXIT_CODE: AtomicU8 = AtomicU8::new(EXIT_INTERRUPTED);
-/// The interval at which a wait checks for an interrupt.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Installs a handler for Ctrl-C, termination and hang-up, except for signals that were ignored when this process
 /// started. A second signal ends the process immediately.
@@ -71,34 +66,6 @@ mod dispositions {
         unsafe {
             let mut present: sigaction = zeroed();
             sigaction(heard, null(), &raw mut present) == 0 && present.sa_sigaction == SIG_IGN
-        }
-    }
-}
-
-/// Asks this process to stop as soon as it can.
-pub fn request() {
-    REQUESTED_AT.get_or_init(Instant::now);
-    REQUESTED.store(true, Relaxed);
-}
-
-/// Returns whether a stop was requested.
-pub fn requested() -> bool {
-    REQUESTED.load(Relaxed)
-}
-
-/// Returns whether a stop was requested more than `grace` ago, so that work has had time to end by itself.
-pub fn is_overdue(grace: Duration) -> bool {
-    requested() && REQUESTED_AT.get().is_some_and(|at| at.elapsed() > grace)
-}
-
-/// Waits for a message for at most `limit`, and for at most `grace` after a stop was requested.
-pub fn receive<T>(from: &Receiver<T>, limit: Duration, grace: Duration) -> Result<T, RecvTimeoutError> {
-    let started = Instant::now();
-    loop {
-        let left = limit.saturating_sub(started.elapsed());
-        match from.recv_timeout(left.min(POLL_INTERVAL)) {
-            Err(RecvTimeoutError::Timeout) if !left.is_zero() && !is_overdue(grace) => {}
-            received => return received,
         }
     }
 }

@@ -4,7 +4,6 @@
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
-pub mod command_maker;
 pub mod generator;
 pub mod interrupt;
 pub mod ledger;
@@ -14,9 +13,9 @@ pub mod no_op;
 mod pacer;
 pub mod phase;
 pub mod progress;
-pub mod quantity;
 mod recorder;
 pub mod reference;
-pub mod resources;
 pub mod safety;
 pub mod spin;
+
+pub use consensus_bench_common::{command_maker, quantity, resources};

@@ -11,7 +11,7 @@ use consensus_bench_data::scenario::{Placement, Scenario, Work};
 
 use crate::job::{Job, Limits};
 pub use crate::needs::Needs;
-use crate::place::{is_program, is_server};
+use crate::place::is_server;
 use crate::settle::job_of;
 use crate::suite::{Registration, Suite, SuiteError};
 pub use manner::{Manner, cores, of_each_scenario};
@@ -43,7 +43,7 @@ pub fn jobs_of(suite: &Suite, scenarios: &[Scenario], limits: Limits) -> Result<
 /// row.
 pub fn floor_of<'a>(suite: &'a Suite, scenario: &Scenario) -> Option<&'a Registration> {
     let is_here =
-        |one: &Registration| !is_server(&*one.protocol) && !is_program(&*one.protocol) && one.place.is_none();
+        |one: &Registration| !is_server(&*one.protocol) && !one.protocol.is_program() && one.place.is_none();
     let is_wanted = has_floor(scenario) && suite.all().iter().any(is_here);
     suite.get(NO_OP).ok().filter(|_| is_wanted)
 }

@@ -90,6 +90,10 @@ impl Protocol for DeployedProtocol {
         Ok(simulation)
     }
 
+    fn is_program(&self) -> bool {
+        self.protocol.is_program()
+    }
+
     fn as_any(&self) -> Option<&dyn Any> {
         self.protocol.as_any()
     }

@@ -26,7 +26,7 @@ use crate::job_process::JobProcess;
 use crate::life;
 use crate::life::Life;
 use crate::measure::fault_metrics_of_scenario;
-use crate::place::{is_external, is_program, is_server};
+use crate::place::{is_external, is_server};
 use crate::real_time::phases::PhaseRunner;
 use crate::resources::without_resident_memory;
 use crate::runner::RunError;
@@ -132,7 +132,7 @@ impl Job {
 
     /// Returns whether the replicas and the generator are threads of this process.
     pub(crate) fn is_in_this_process(&self) -> bool {
-        let is_library = !is_server(&*self.protocol) && !is_program(&*self.protocol);
+        let is_library = !is_server(&*self.protocol) && !self.protocol.is_program();
         is_library && self.scenario.placement.place.is_none() && self.scenario.placement.generators.is_none()
     }
 
@@ -161,7 +161,7 @@ impl Job {
         let protocol = &*self.protocol;
         let is_placed =
             self.scenario.placement.place.is_some() || self.scenario.placement.generators.is_some();
-        if is_program(protocol) && (is_placed || matches!(self.scenario.work, Work::Groups { .. })) {
+        if protocol.is_program() && (is_placed || matches!(self.scenario.work, Work::Groups { .. })) {
             let why = "a replica program runs as one cluster in one child process, without a place, generators or groups";
             return Ok(Some(why.into()));
         }
@@ -298,7 +298,7 @@ impl Job {
             result.metrics.extend(cluster_cpu_share(&result, cores));
         }
         if is_real || self.scenario.work == Work::Path {
-            let is_piped = is_program(&*self.protocol);
+            let is_piped = self.protocol.is_program();
             result.metrics.extend(is_piped.then(|| Metric::measured(metric::THROUGH_PIPE, 1.0, None, 1)));
         }
         if is_server(&*self.protocol) {

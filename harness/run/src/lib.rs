@@ -4,7 +4,6 @@
 
 pub mod admission;
 pub mod bottlenecks;
-pub mod control;
 mod core_use;
 pub mod costs;
 mod cpu_share;
@@ -41,8 +40,8 @@ pub mod suite;
 mod virtual_time;
 pub mod workloads;
 
+pub use consensus_bench_common::control;
 pub use core_use::CoreUse;
-pub use events::bears_faults;
 pub use live::{LiveInterval, LivePlan, LiveRecord, LiveStep, live_real, live_virtual};
 pub use real_time::block;
 pub use real_time::capacity::estimate as estimate_capacity;

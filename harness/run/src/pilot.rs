@@ -8,7 +8,7 @@ use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use protocol_core::SimulationSpec;
 
 use crate::job::Job;
-use crate::place::{is_program, is_server};
+use crate::place::is_server;
 use crate::runner::RunError;
 use crate::virtual_time::VirtualClients;
 use crate::{isolated, stoppable};
@@ -41,7 +41,7 @@ pub(crate) fn run<T: Send>(
     limit: Duration,
     work: impl FnOnce() -> Result<T, RunError> + Send,
 ) -> Option<T> {
-    if is_server(&*job.protocol) || is_program(&*job.protocol) {
+    if is_server(&*job.protocol) || job.protocol.is_program() {
         return None;
     }
     let limited = || stoppable(Some(Instant::now() + limit), || isolated(&*job.protocol, work));

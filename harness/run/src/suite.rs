@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_common::named::NamedProtocol;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::text::{did_you_mean, offer};
 use consensus_bench_load::no_op::{NO_OP, NoOp};
@@ -29,6 +30,12 @@ pub struct Registration {
     pub place: Option<Place>,
     /// The microbenchmarks for the protocol's cryptography. The list is empty if it uses none.
     pub microbenchmarks: Vec<Microbenchmark>,
+}
+
+impl<'a> From<&'a Registration> for NamedProtocol<'a> {
+    fn from(Registration { name, protocol, settings, .. }: &'a Registration) -> Self {
+        NamedProtocol { name, protocol: &**protocol, settings }
+    }
 }
 
 /// A cryptographic operation that a protocol counts instead of performing in virtual time.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::{Arg, Command, ValueEnum};
 use clap_complete::Shell;
-use consensus_bench_explore::ScheduleParameters;
+use consensus_bench_schedules::ScheduleParameters;
 
 use super::tests::{program, visible};
 use super::*;

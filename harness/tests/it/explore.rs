@@ -8,7 +8,7 @@ mod inner_state;
 mod planted;
 mod search;
 
-use consensus_bench_explore::{ExploreError, Promise, Schedule, ScheduleParameters, minimize};
+use consensus_bench_schedules::{ExploreError, Promise, Schedule, ScheduleParameters, minimize};
 use protocol_core::{LaunchError, Settings};
 
 use crate::schedules::{run, sweep};

@@ -1,6 +1,6 @@
 //! Runs fault schedules for tests. A run that is cut off has no verdict, and so fails its test.
 
-use consensus_bench_explore::{
+use consensus_bench_schedules::{
     ExploreError, Outcome, Schedule, ScheduleParameters, ScheduleSeries, Search, SweepReport, run_schedule,
 };
 use protocol_core::{Protocol, Settings};

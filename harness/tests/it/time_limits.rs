@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_explore::ScheduleParameters;
 use consensus_bench_run::runner::RunError;
 use consensus_bench_run::{StopReason, count_commits, simulate, stoppable};
+use consensus_bench_schedules::ScheduleParameters;
 use protocol_core::{Command, CommandId, Protocol, Settings, Simulation, SimulationSpec, Time};
 
 use crate::primary_backup::{Slip, WithSlip};

@@ -117,6 +117,12 @@ pub trait Protocol: Send + Sync {
         Err(LaunchError::Library("only the process that launched this cluster can send it commands".into()))
     }
 
+    /// Returns whether the replicas are another program, which this process drives through pipes.
+    #[doc(hidden)]
+    fn is_program(&self) -> bool {
+        false
+    }
+
     /// Returns `self` as `Any`, for crates that need to downcast to a particular kind of protocol. The default is
     /// `None`.
     fn as_any(&self) -> Option<&dyn Any> {

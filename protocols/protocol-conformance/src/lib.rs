@@ -5,7 +5,7 @@
 //! use protocol_conformance::{Checks, run};
 //!
 //! fn main() -> std::process::ExitCode {
-//!     run([Checks::of(MyProtocol)])
+//!     run([Checks::of(MyProtocol).schedules(100)])
 //! }
 //! ```
 //!
@@ -13,5 +13,7 @@
 
 pub mod conformance;
 mod runner;
+mod schedules;
 
+pub use consensus_bench_common::resources::CountingAllocator;
 pub use runner::{Checks, run};

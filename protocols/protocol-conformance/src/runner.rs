@@ -12,6 +12,7 @@ use std::sync::Mutex;
 use protocol_core::{Protocol, locked};
 
 use crate::conformance::listed::{Check, Options, Verdict, of_adapter};
+use crate::schedules::{Folders, Schedules};
 
 /// The variable that tells a process which check to run.
 const CHECK_VARIABLE: &str = "CONSENSUS_BENCH_CHECK";
@@ -28,12 +29,30 @@ const FLAGS_WITH_VALUE: [&str; 6] = ["--skip", "--test-threads", "--format", "--
 pub struct Checks {
     protocol: Box<dyn Protocol>,
     options: Options,
+    /// The number of seeds of each series, if schedules run.
+    seeds: Option<u64>,
+}
+
+/// What one test does.
+enum Test {
+    Check(Check<'static>),
+    Schedules(Schedules),
 }
 
 impl Checks {
     /// Returns the checks for a protocol.
     pub fn of(protocol: impl Protocol + 'static) -> Checks {
-        Checks { protocol: Box::new(protocol), options: Options::default() }
+        Checks { protocol: Box::new(protocol), options: Options::default(), seeds: None }
+    }
+
+    /// Adds schedules of faults in virtual time: the first `seeds` seeds of each series of `explore`, and the protocol's files in
+    /// `ci/schedules`. A failing seed is shrunk, told as a story, and written to a file.
+    ///
+    /// Wide seed 99 checks that memory stays bounded if the test's global allocator is a
+    /// [`CountingAllocator`](crate::CountingAllocator).
+    pub fn schedules(mut self, seeds: u64) -> Checks {
+        self.seeds = Some(seeds);
+        self
     }
 
     /// Adds the checks for a leader that steps down when it loses contact with a majority, as with Raft's CheckQuorum
@@ -64,12 +83,16 @@ impl Checks {
         self
     }
 
-    fn list(&self) -> impl Iterator<Item = (String, &dyn Protocol, Check<'static>)> {
+    fn list(&self) -> impl Iterator<Item = (String, &dyn Protocol, Test)> {
         let protocol = &*self.protocol;
         let descriptor = protocol.descriptor();
         let module = descriptor.name.replace('-', "_");
         let checks = of_adapter(descriptor.order, descriptor.fault_model, self.options);
-        checks.into_iter().map(move |check| (format!("{module}::{}", check.name), protocol, check))
+        let checks = checks.into_iter().map(|check| (check.name.into(), Test::Check(check)));
+        let schedules = self.seeds.into_iter().flat_map(|seeds| Schedules::all(protocol, seeds));
+        let schedules =
+            schedules.map(|(name, schedules)| (format!("schedules::{name}"), Test::Schedules(schedules)));
+        checks.chain(schedules).map(move |(name, test)| (format!("{module}::{name}"), protocol, test))
     }
 }
 
@@ -121,14 +144,13 @@ impl Arguments {
 pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
     let protocols: Vec<_> = protocols.into_iter().collect();
     let all: Vec<_> = protocols.iter().flat_map(Checks::list).collect();
-    if let Some((_, protocol, check)) =
+    if let Some((_, protocol, test)) =
         std::env::var(CHECK_VARIABLE).ok().and_then(|index| all.get(index.parse::<usize>().ok()?))
     {
-        match check.run(*protocol).0 {
-            Verdict::Passed => print(&format!("{VERDICT_MARKER}passed ")),
-            Verdict::Skipped(why) => print(&format!("{VERDICT_MARKER}skipped {why}\0")),
-            Verdict::Failed(why) => print(&format!("{VERDICT_MARKER}failed {why}\0")),
-        }
+        print_verdict(match test {
+            Test::Check(check) => check.run(*protocol).0,
+            Test::Schedules(schedules) => schedules.run(*protocol, &Folders::of_this_test(), print_verdict),
+        });
         return ExitCode::SUCCESS;
     }
     let arguments = Arguments::parse(std::env::args().skip(1));
@@ -142,6 +164,15 @@ pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
     let (text, code) = report(&run_all(&wanted, &arguments), all.len() - wanted.len());
     print(&text);
     code.into()
+}
+
+/// Passes the verdict of this process's check to its parent.
+fn print_verdict(verdict: Verdict) {
+    match verdict {
+        Verdict::Passed => print(&format!("{VERDICT_MARKER}passed ")),
+        Verdict::Skipped(why) => print(&format!("{VERDICT_MARKER}skipped {why}\0")),
+        Verdict::Failed(why) => print(&format!("{VERDICT_MARKER}failed {why}\0")),
+    }
 }
 
 /// Runs the checks with these indices and names, and prints a line for each.

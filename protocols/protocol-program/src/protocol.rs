@@ -205,6 +205,10 @@ impl Protocol for Program {
         Ok(Arc::new(ProgramCluster { inner, link }))
     }
 
+    fn is_program(&self) -> bool {
+        true
+    }
+
     fn as_any(&self) -> Option<&dyn Any> {
         Some(self)
     }

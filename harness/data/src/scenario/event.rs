@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
+use consensus_bench_common::control::all_links;
 use protocol_core::{Action, Behaviour, DiskFault, Fault, ReplicaId};
 use schemars::JsonSchema;
 use serde::de::Error;
@@ -356,12 +357,6 @@ impl Event {
 
 /// A key's name, its value, its range (bounds and description), and whether the event's kind accepts the key.
 pub(crate) type KindSpecificKey = (&'static str, Option<f64>, (f64, f64, &'static str), bool);
-
-/// Returns the sender and the receiver of every link in a cluster, ordered by sender and then by receiver.
-pub fn all_links(replicas: usize) -> impl Iterator<Item = (ReplicaId, ReplicaId)> {
-    let all = move || ReplicaId::all(replicas);
-    all().flat_map(move |from| all().filter(move |&to| to != from).map(move |to| (from, to)))
-}
 
 /// Converts seconds to whole nanoseconds, so that sums such as 0.1 + 0.2 compare equal to 0.3.
 pub fn nanos(seconds: f64) -> u64 {

@@ -32,7 +32,7 @@ pub use definition::{Placement, Scenario};
 pub use deployment::{CardRate, Deployment};
 pub use disk_trouble::DiskTrouble;
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};
-pub use event::{Event, EventKind, ExclusiveFault, SourceLine, all_links, nanos};
+pub use event::{Event, EventKind, ExclusiveFault, SourceLine, nanos};
 pub use file::{MOST_GENERATORS, Scenarios, use_profile, usual_profile};
 pub(crate) use measure::VirtualFaultPlan;
 pub use measure::{

@@ -18,7 +18,7 @@ use protocol_core::ProcessUse;
 
 pub use core_ticks::{CoreTicks, CoresReading, foreign_cpu_s};
 pub use own_clock::{OwnClock, fixed_computation_ns};
-pub use threads::{ThreadTimes, Threads, parse_schedstat};
+pub use threads::{ThreadTimes, Threads};
 
 /// The version of the compiler that built this program.
 pub const COMPILER: &str = env!("CONSENSUS_BENCH_RUSTC");

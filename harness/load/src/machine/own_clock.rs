@@ -54,7 +54,7 @@ impl OwnClock {
 
     fn run_delay_ns(&mut self) -> Option<u64> {
         #[cfg(target_os = "linux")]
-        return Some(super::threads::parse_schedstat(self.statistics.as_mut()?.read()?)?.1);
+        return Some(crate::resources::parse_schedstat(self.statistics.as_mut()?.read()?)?.1);
         #[cfg(not(target_os = "linux"))]
         None
     }

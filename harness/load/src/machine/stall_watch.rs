@@ -11,8 +11,9 @@ use super::quota::{CpuQuota, Periods};
 use super::stalls::{Stalls, WakeUp};
 use super::{CpuTimes, ThreadOwner, count_as_overhead, keep_to_cores_of, thread_id};
 #[cfg(target_os = "linux")]
-use super::{pin_to_core, proc_file::ProcFile, threads::parse_schedstat};
+use super::{pin_to_core, proc_file::ProcFile};
 use crate::pacer::Pacer;
+use crate::resources::parse_schedstat;
 
 /// The name of a control thread in `/proc`.
 pub(super) const WATCH_THREAD: &str = "stall-watch";

@@ -2,6 +2,7 @@
 
 #[cfg(target_os = "linux")]
 use super::proc_file::ProcFile;
+use crate::resources::parse_schedstat;
 
 /// The total times of all threads with one name since they started, in nanoseconds. The times never decrease.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,12 +106,6 @@ impl SampledThread {
         self.run_delay_ns = run_delay_ns;
         Some(())
     }
-}
-
-/// Returns the nanoseconds that a thread spent on a core and waiting for one, given the text of its `schedstat` file.
-pub fn parse_schedstat(text: &str) -> Option<(u64, u64)> {
-    let mut numbers = text.split_ascii_whitespace().map(str::parse);
-    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -8,7 +8,7 @@ use protocol_core::Family;
 use crate::job::Job;
 use crate::pilot;
 use crate::pilot::{BYTES_PER_ROUND, commit};
-use crate::place::{is_program, is_server};
+use crate::place::is_server;
 use crate::runner::RunError;
 use crate::simulation_spec;
 use crate::virtual_time::VirtualClients;
@@ -40,7 +40,7 @@ impl Speed {
 
     /// Measures the speed of the job's protocol. One that can't be simulated in this process gets a usual speed.
     pub(super) fn of(job: &Job) -> Speed {
-        if is_server(&*job.protocol) || is_program(&*job.protocol) {
+        if is_server(&*job.protocol) || job.protocol.is_program() {
             return Speed::PROCESSES;
         }
         pilot::run(job, pilot::TIME_LIMIT, || Speed::measure(job)).unwrap_or(Speed::LIBRARY)

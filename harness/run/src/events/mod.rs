@@ -36,8 +36,6 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::Order;
 
-pub use tolerance::bears_faults;
-
 use crate::core_use::CoreUse;
 use crate::job::Job;
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};

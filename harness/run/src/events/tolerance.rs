@@ -1,6 +1,7 @@
 //! Applies a protocol's guarantee to an episode: which replicas the events affect, whether the cluster must keep
 //! serving, and whether the episode is meaningful for the protocol.
 
+use consensus_bench_common::control::bears_faults;
 use consensus_bench_data::scenario::{Clock, Episode, Event, EventKind, FaultKind, FaultTarget};
 use protocol_core::{Descriptor, FaultModel, Order, Quorums, Settings};
 
@@ -18,19 +19,6 @@ pub(super) struct Tolerance<'a> {
     pub(super) promises_disks: bool,
     protocol: Descriptor,
     settings: Settings,
-}
-
-/// The largest cluster size for which the tolerance is queried.
-const MAX_CLUSTER_SIZE: usize = 1_000;
-
-/// Returns whether a protocol tolerates a fault in this cluster, or in a cluster of any size. A protocol that never
-/// does guarantees nothing about replicas that return, or about messages lost in a cut.
-pub fn bears_faults(protocol: &Descriptor, replicas: usize, settings: &Settings) -> bool {
-    let mut sizes = protocol.cluster_sizes.0..=protocol.cluster_sizes.1.min(MAX_CLUSTER_SIZE);
-    // The settings may be valid only for this size, so other sizes use the defaults.
-    let usual = Settings::default();
-    (protocol.tolerates)(replicas, settings) > 0
-        || sizes.any(|size| protocol.fits(size) && (protocol.tolerates)(size, &usual) > 0)
 }
 
 impl<'a> Tolerance<'a> {

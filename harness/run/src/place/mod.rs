@@ -15,7 +15,7 @@ use consensus_bench_data::scenario::{DiskTrouble, Placement};
 use consensus_bench_process::child;
 use protocol_core::{Descriptor, Protocol, Settings};
 use protocol_live::{Agent, Assignment, Distributed, PROXY, Server, Start, Talk, out_of_reach};
-use protocol_program::Program;
+
 use serde_json::json;
 
 pub use consensus_bench_data::scenario::Place;
@@ -40,7 +40,7 @@ pub(crate) fn protocol_at(
     match Server::behind(&**protocol) {
         Some(server) => Arc::new(server.on_hosts(agent, hosts)),
         // A replica program is left unchanged, because its jobs at a place are refused.
-        None if is_program(&**protocol) => protocol.clone(),
+        None if protocol.is_program() => protocol.clone(),
         None => Arc::new(Distributed::new(protocol.clone(), replica_starter(name.into()), agent, hosts)),
     }
 }
@@ -79,11 +79,6 @@ pub fn is_server(protocol: &dyn Protocol) -> bool {
 /// Returns whether a protocol promises to flush a write before it acknowledges it.
 pub(crate) fn promises_disks(protocol: &dyn Protocol) -> bool {
     Server::behind(protocol).is_none_or(Server::promises_disks)
-}
-
-/// Returns whether a protocol's replicas are another program, which this process drives through pipes.
-pub fn is_program(protocol: &dyn Protocol) -> bool {
-    Program::behind(protocol).is_some()
 }
 
 /// Returns whether the protocol's cluster is external, that is, not started by the harness.

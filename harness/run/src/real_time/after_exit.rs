@@ -12,7 +12,6 @@ use protocol_core::{IdSet, Order, patient};
 use super::stage::Stage;
 use crate::control::live_leader;
 use crate::job::Job;
-use crate::place::is_program;
 use crate::safety::{Claims, Registers, check, stopped};
 
 /// The wait before the logs are read again.
@@ -31,7 +30,7 @@ pub(crate) fn check_after_exit(
     safety: &mut Safety,
 ) {
     // The logs of a failed replica program are no evidence about its protocol.
-    if is_program(&*job.protocol) || stage.cluster().refuses().is_none() {
+    if job.protocol.is_program() || stage.cluster().refuses().is_none() {
         return;
     }
     let mut found = check_remaining_logs(job, stage, claims, sent_again).unwrap_or_default();

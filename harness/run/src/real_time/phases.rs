@@ -26,7 +26,7 @@ use crate::core_use::CoreUse;
 use crate::host::HostError;
 use crate::job::Job;
 use crate::measure::derived_metrics;
-use crate::place::{is_program, rate_limit_per_s};
+use crate::place::rate_limit_per_s;
 use crate::resources::Sampler;
 use crate::runner::RunError;
 use crate::safety::Claims;
@@ -125,7 +125,7 @@ impl PhaseRunner<'_> {
             spin: spins.then(|| Spin::beside(stage.runtime())).flatten(),
             is_sampled: is_sampled(&self.job.scenario.work) && ladder.is_none(),
             ladder,
-            measures_cpu: !is_program(&*job.protocol),
+            measures_cpu: !job.protocol.is_program(),
         };
         let load = stage.start_load(move |cluster| run_load(cluster, inputs))?;
         let mut load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
@@ -145,7 +145,7 @@ impl PhaseRunner<'_> {
             Some(_) => row.safety.include(safety),
             None => row.safety = safety,
         }
-        if is_program(&*job.protocol) && load.ladder.is_none() {
+        if job.protocol.is_program() && load.ladder.is_none() {
             load.take_cpu_from_replay(&**stage.cluster());
         }
         load.hosts = hosts;

@@ -10,8 +10,8 @@ use protocol_core::{
 };
 
 use super::meter;
+use super::meter::simulate;
 use super::simulated::SECOND_NS;
-use super::stoppable::simulate;
 use crate::resources::ThreadHeapCounts;
 use crate::runner::RunError;
 use crate::safety::{Claims, Registers, check_unless_behind, describe_wrong_payload, is_settled, progress};

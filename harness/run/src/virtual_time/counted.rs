@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::clients::VirtualClients;
 use super::simulated::SECOND_NS;
-use super::stoppable::isolated;
 use crate::resources::ThreadHeapCounts;
 use crate::runner::RunError;
+use consensus_bench_common::stoppable::isolated;
 
 const REPLICAS: usize = 3;
 const CLIENTS: u64 = 64;

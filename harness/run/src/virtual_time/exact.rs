@@ -84,7 +84,7 @@ pub(crate) fn run(
 /// Measures the messages that an idle cluster sends, which is the cost of each of many groups.
 fn idle_messages(job: &Job, spec: &SimulationSpec) -> Result<Metric, RunError> {
     const SECONDS: u64 = 3;
-    let mut simulation = super::stoppable::simulate(&*job.protocol, spec)?;
+    let mut simulation = super::meter::simulate(&*job.protocol, spec)?;
     let [before, after] = [SECONDS, 2 * SECONDS].map(|seconds| {
         simulation.run_until(Time(0) + Duration::from_secs(seconds));
         simulation.observe().total().traffic.iter().map(|traffic| traffic.messages).sum::<u64>()

@@ -6,9 +6,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::LazyLock;
 use std::time::Instant;
 
+use consensus_bench_common::stoppable::{Metering, isolated, simulate_with};
 use consensus_bench_load::machine::{process_cpu_ns, thread_cpu_ns};
 use consensus_bench_load::resources::{ThreadHeapCounts, thread_live_bytes};
-use protocol_core::{Counters, Simulation};
+use protocol_core::{Counters, LaunchError, Protocol, Simulation, SimulationSpec};
 
 use crate::measured_part::measured_part;
 
@@ -41,6 +42,34 @@ struct Meter {
     spent: Spent,
     /// The reading of the thread's CPU clock at which the work is stopped, and its largest heap.
     budget: Option<Budget>,
+}
+
+/// Starts a stoppable simulation of a protocol's cluster, whose work this thread's meter measures.
+pub fn simulate(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
+    simulate_with::<Meter>(protocol, spec)
+}
+
+/// Checks that a simulation can be launched, without affecting the random numbers of later simulations.
+pub(crate) fn try_launch(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<(), LaunchError> {
+    isolated(protocol, || protocol.simulate(spec).map(drop))
+}
+
+impl Metering for Meter {
+    fn is_installed() -> bool {
+        is_installed()
+    }
+
+    fn metered<T>(work: impl FnOnce() -> T) -> T {
+        metered(work)
+    }
+
+    fn check_budget() {
+        check_budget();
+    }
+
+    fn add_counts(simulation: &dyn Simulation) {
+        add_counts(simulation, 0);
+    }
 }
 
 /// The most that a run may take.

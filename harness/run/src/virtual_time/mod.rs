@@ -13,15 +13,15 @@ mod open_loop;
 mod reads;
 mod record;
 pub(crate) mod simulated;
-mod stoppable;
 pub(crate) mod timed;
 mod usage;
 
 pub(crate) use clients::VirtualClients;
 pub use cluster::VirtualCluster;
+pub use consensus_bench_common::stoppable::{StopReason, isolated, stoppable, time_limit, uninterrupted};
 pub use counted::{COUNTED_FUNCTION, CountedCommits, CountedHeap, count_commits};
+pub use meter::simulate;
+pub(crate) use meter::try_launch;
 pub use open_loop::VirtualOpenLoop;
 pub use record::VirtualRecord;
 pub use simulated::spec as simulation_spec;
-pub(crate) use stoppable::try_launch;
-pub use stoppable::{StopReason, isolated, simulate, stoppable, time_limit, uninterrupted};

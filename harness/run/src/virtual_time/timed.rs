@@ -10,9 +10,9 @@ use protocol_core::simulation::TimedStep;
 use protocol_core::{Counters, Observation, Protocol, SimulationSpec};
 
 use super::cluster::VirtualCluster;
-use super::stoppable::isolated;
 use crate::costs::FittedCell;
 use crate::runner::RunError;
+use consensus_bench_common::stoppable::isolated;
 
 /// A simulated cluster, and the closed loops that are timed on it.
 pub struct TimedCluster<'a> {

@@ -16,7 +16,6 @@ use super::{
     BUDGET, COUNTS, Check, CodePath, Costs, Details, Manner, PLAIN_SEED, WorkloadOutcome, measure_path,
     outcome_of,
 };
-use crate::place::is_program;
 use crate::runner::RunError;
 use crate::suite::Registration;
 use crate::virtual_time::meter::{Budget, Exceeded};
@@ -89,7 +88,7 @@ impl Growth {
             protocol: protocol.name.clone(),
             size_of: sizes.of.into(),
             unit: if counts_pairs { "write and pair" } else { sizes.unit }.into(),
-            metric: if is_program(&*protocol.protocol) {
+            metric: if protocol.protocol.is_program() {
                 metric::TOTAL_SENT_BYTES
             } else {
                 metric::TOTAL_CPU_NS

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use consensus_bench::suite::Suite;
-use consensus_bench_explore::{Case, Promise, Violation};
+use consensus_bench_schedules::{Case, Promise, Violation};
 use protocol_core::{
     ClusterSpec, Descriptor, DriverOptions, Effects, Family, Input, LaunchError, Protocol, Rejection,
     Replica, ReplicaId, Replicas, Time,

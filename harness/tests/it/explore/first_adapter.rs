@@ -1,6 +1,6 @@
 //! Tests the reports of `explore` for a user's first adapter.
 
-use consensus_bench_explore::{Promise, Schedule, ScheduleParameters};
+use consensus_bench_schedules::{Promise, Schedule, ScheduleParameters};
 use protocol_core::Settings;
 
 use crate::primary_backup::{Slip, WithSlip};

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use consensus_bench_explore::{Hang, ScheduleParameters, ScheduleSeries, Search, with_watchdog};
+use consensus_bench_schedules::{Hang, ScheduleParameters, ScheduleSeries, Search, with_watchdog};
 use protocol_core::{Descriptor, LaunchError, Protocol, Settings, Simulation, SimulationSpec};
 
 use crate::primary_backup::{Slip, WithSlip};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use consensus_bench::suite::Suite;
-use consensus_bench_explore::{Case, Promise, ScheduleParameters, ScheduleSeries, Search, out_of_reach};
+use consensus_bench_schedules::{Case, Promise, ScheduleParameters, ScheduleSeries, Search, out_of_reach};
 use protocol_core::{ClusterSpec, Descriptor, DriverOptions, LaunchError, Protocol, Replicas, Settings};
 
 use super::planted::{MiniRaft, Planted};
@@ -30,7 +30,7 @@ impl Protocol for Showing {
     }
 }
 
-fn run(protocol: impl Protocol + 'static, schedule: &str) -> (Case, consensus_bench_explore::Explained) {
+fn run(protocol: impl Protocol + 'static, schedule: &str) -> (Case, consensus_bench_schedules::Explained) {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), schedule).unwrap();
     let case = Case::read(file.path()).unwrap();

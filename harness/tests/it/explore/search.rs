@@ -4,7 +4,10 @@ use std::panic::catch_unwind;
 use std::sync::Arc;
 
 use consensus_bench::suite::Suite;
-use consensus_bench_explore::{Schedule, ScheduleParameters, ScheduleSeries, Search, ShrinkLimits, minimize};
+use consensus_bench_explore::write_explanation;
+use consensus_bench_schedules::{
+    Schedule, ScheduleParameters, ScheduleSeries, Search, ShrinkLimits, minimize,
+};
 use protocol_conformance::conformance::{disks, recovery};
 use protocol_core::{
     ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Protocol, Replicas, Settings,
@@ -107,7 +110,7 @@ fn forgotten_vote_is_explained_as_two_leaders_in_one_term() {
     );
 
     let folder = tempfile::tempdir().unwrap();
-    let written = explained.write(&case, &case.path_in(folder.path())).unwrap().unwrap();
+    let written = write_explanation(&case, &explained, &case.path_in(folder.path())).unwrap().unwrap();
     assert_eq!(crate::browser::faults_of(&std::fs::read_to_string(written.diagram).unwrap()), "");
 }
 

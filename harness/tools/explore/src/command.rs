@@ -8,32 +8,31 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use crate::memory::MEMORY_GROWTH_PREFIX;
-use crate::repeat::REPEATED_SCHEDULES;
-use crate::{
-    ExploreError, Promise, ScheduleParameters, ScheduleSeries, Search, StackOf, Survey, SweepReport,
-    Violation, with_watchdog,
-};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_load::progress::Steps;
 use consensus_bench_process::exit::{
-    EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, EXIT_USAGE, print_violations, record_violation,
-    unless_interrupted,
+    EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, EXIT_USAGE, final_code, print_violations,
+    record_violation, unless_interrupted,
 };
 use consensus_bench_process::output::{note, report_error, say, with_own_command};
 use consensus_bench_run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_schedules::{
+    ExploreError, MEMORY_GROWTH_PREFIX, NOT_DETERMINISTIC_PREFIX, Promise, REPEATED_SCHEDULES,
+    ScheduleParameters, ScheduleSeries, Search, StackOf, Survey, SweepReport, Violation, with_watchdog,
+};
 use consensus_bench_table::quantity;
 use protocol_core::{Descriptor, FaultModel, Settings, locked};
 use serde::Serialize;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{Format, exit_codes, help, settings, values};
+use consensus_bench_command::{Format, help, settings, values};
 
 use self::findings::FindingFiles;
+use crate::fresh_processes::first_difference;
 
 /// The number of further failing seeds that are listed without details.
 const MAX_LISTED_SEEDS: usize = 10;
@@ -142,7 +141,7 @@ impl Explore {
         let report = |hang| {
             let code = findings::report_hang(&hang, self.replay.as_deref(), self.format);
             locked(&violated).iter().for_each(|(name, what)| print_violations(name, what));
-            code
+            final_code(code)
         };
         with_watchdog(stack_of, report, || self.run_schedules(suite, &violated))
     }
@@ -227,6 +226,7 @@ impl Explore {
         });
         drop(line);
         let mut survey = swept.map_err(failed)?;
+        survey.error.iter().for_each(report_error);
         let has_violation = locked(violated).contains_key(&name);
         // The findings must survive Ctrl-C and a failed repetition. A replay checks determinism by itself.
         let repeated =
@@ -258,7 +258,7 @@ impl Explore {
             }
             repeated => repeated?,
         };
-        let Survey { report, undecided } = survey;
+        let Survey { report, undecided, .. } = survey;
         let shrunk_varied = report.findings.iter().filter_map(|found| {
             let (schedule, violations) = found.shrunk.as_ref().filter(|_| series != ScheduleSeries::Plain)?;
             Some((found.seed, (schedule.to_string(), violations.clone())))
@@ -266,10 +266,7 @@ impl Explore {
         let shrunk_varied = shrunk_varied.collect();
         let repeatable = report.findings.iter().filter(|found| {
             not_deterministic.is_none()
-                && !found
-                    .violations
-                    .iter()
-                    .any(|one| one.what.starts_with(crate::repeat::NOT_DETERMINISTIC_PREFIX))
+                && !found.violations.iter().any(|one| one.what.starts_with(NOT_DETERMINISTIC_PREFIX))
         });
         Ok(ProtocolReport {
             replay: repeatable.map(|found| self.replay_command(&name, &plan, found.seed)).collect(),
@@ -293,8 +290,7 @@ impl Explore {
     }
 
     fn plan(&self, protocol: &Descriptor, settings: &Settings) -> Result<ScheduleParameters, Failure> {
-        let replicas =
-            self.replicas.unwrap_or(ScheduleParameters::default().replicas.max(protocol.cluster_sizes.0));
+        let replicas = self.replicas.unwrap_or(ScheduleParameters::of(protocol).replicas);
         if let Some(why) = byzantine_refusal(self.byzantine, replicas, protocol, settings) {
             return Err(Failure::usage(format!("`--byzantine {}`: {why}", self.byzantine)));
         }
@@ -386,7 +382,7 @@ fn find_nondeterminism(
         all.filter(|seed| !broke(seed) && !undecided.contains(seed)).take(REPEATED_SCHEDULES as usize);
     for seed in survey.first_of_each_kind().into_iter().map(|index| report.findings[index].seed).chain(passed)
     {
-        if let Some(what) = search.case(seed).first_difference(on)? {
+        if let Some(what) = first_difference(&search.case(seed), on)? {
             return Ok(Some(format!("seed {seed}: {what}")));
         }
     }
@@ -460,11 +456,4 @@ fn byzantine_refusal(
 fn format_seeds(seeds: &[u64]) -> String {
     let named: Vec<String> = seeds.iter().take(MAX_LISTED_SEEDS).map(u64::to_string).collect();
     named.join(", ") + if seeds.len() > MAX_LISTED_SEEDS { ", …" } else { "" }
-}
-
-exit_codes! {
-    ExploreError {
-        ExploreError::Launch(error) => error.exit_code(),
-        ExploreError::Fault(_) => EXIT_TOOL,
-    }
 }

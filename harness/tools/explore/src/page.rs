@@ -3,13 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use consensus_bench_schedules::ScheduleEvent;
+use consensus_bench_schedules::history::{EntryKind, LinkedEntry, is_routine};
+use consensus_bench_schedules::story::{Story, short_description};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use protocol_core::simulation::Step;
 use protocol_core::{Fault, ReplicaId};
-
-use super::event::ScheduleEvent;
-use super::history::{EntryKind, LinkedEntry, is_routine};
-use super::story::{Story, short_description};
 
 /// The number of latest steps that get a row in the long diagram, in addition to the steps of the story.
 const MAX_ROWS: usize = 400;

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_compare::request::{ChildRequest, Schedules};
 use consensus_bench_compare::sides::{BASE, HEAD};
-use consensus_bench_explore::Violation;
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::child::{ChildError, QUICK, ask, run_for_answer};
+use consensus_bench_schedules::Violation;
 use serde::Deserialize;
 
 use crate::accepted;

@@ -5,11 +5,12 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use consensus_bench_compare::request::{ChildRequest, Schedules};
-use consensus_bench_explore::{
-    self as explore, ExploreError, ScheduleParameters, ScheduleSeries, Search, Survey,
-};
 use consensus_bench_process::child::{ChildError, ask_within};
+use consensus_bench_process::output::report_error;
 use consensus_bench_run::suite::Registration;
+use consensus_bench_schedules::{
+    ExploreError, FailingSeed, ScheduleParameters, ScheduleSeries, Search, Survey,
+};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
@@ -27,9 +28,6 @@ const SCHEDULES_PER_GROUP: u64 = 100;
 /// The number of varied schedules per plain one. More are needed because each tries only one size and one set of
 /// settings.
 const VARIED_PER_PLAIN: u64 = 10;
-/// Drawn settings sometimes overload a healthy protocol. One in this many varied schedules may therefore be cut off,
-/// and is replaced by the next seed.
-const SCHEDULES_PER_CUT_OFF: u64 = 20;
 /// The timeout for one group of schedules, which normally takes seconds.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(3_600);
 
@@ -38,7 +36,7 @@ const GROUP_TIMEOUT: Duration = Duration::from_secs(3_600);
 pub struct BatchResult {
     /// The number of schedules that reached a verdict.
     pub(crate) schedules: u64,
-    pub(crate) findings: Vec<explore::FailingSeed>,
+    pub(crate) findings: Vec<FailingSeed>,
     /// The seeds that were cut off at the event limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) undecided: Vec<u64>,
@@ -65,8 +63,7 @@ impl Batch {
     ) -> Result<Vec<Batch>, LaunchError> {
         let protocol = registration.protocol.descriptor();
         let settings = Settings::checked(registration.settings.clone(), &protocol)?;
-        let tolerates_one = !protocol.particulars.behaviours.is_empty()
-            && (protocol.tolerates)(default_plan(registration).replicas, &settings) > 0;
+        let tolerates_one = ScheduleParameters::of(&protocol).bears_a_liar(&protocol, &settings);
         let wide = if registration.protocol.rare_settings().is_empty() { plain } else { varied };
         let plain = (0..=usize::from(tolerates_one)).map(|byzantine| Batch {
             series: ScheduleSeries::Plain,
@@ -104,7 +101,8 @@ impl Batch {
         }
     }
 
-    /// Runs the schedules in groups with `explore`, until one violates a guarantee or a group is incomplete.
+    /// Runs the schedules in groups with `explore`, until one violates a guarantee or a group is incomplete. A rare seed that is cut
+    /// off is replaced by the next.
     pub(crate) fn run<E>(
         self,
         protocol: &str,
@@ -125,8 +123,7 @@ impl Batch {
             tried += count;
             all.schedules += schedules;
             all.findings = findings;
-            let is_rare = self.series != ScheduleSeries::Plain
-                && tried - all.schedules <= tried.div_ceil(SCHEDULES_PER_CUT_OFF);
+            let is_rare = self.series.tolerates_cut_offs(tried - all.schedules, tried);
             let was_stopped = schedules + (undecided.len() as u64) < count;
             if was_stopped || !(undecided.is_empty() || is_rare) {
                 all.undecided = if is_rare { Vec::new() } else { undecided };
@@ -176,8 +173,7 @@ impl Batch {
 
     /// Returns the failures among one side's results. Seeds that were cut off count only if they are too many.
     pub(crate) fn failures(self, all: &BatchResult, places: &Places, side: usize) -> Failures {
-        let is_rare = self.series != ScheduleSeries::Plain
-            && all.undecided.len() as u64 <= self.count.div_ceil(SCHEDULES_PER_CUT_OFF);
+        let is_rare = self.series.tolerates_cut_offs(all.undecided.len() as u64, self.count);
         Failures::of(&all.findings, if is_rare { &[] } else { &all.undecided }, places, side)
     }
 
@@ -198,7 +194,7 @@ impl Batch {
         program: &Path,
         protocol: &str,
         progress: impl Fn(&str),
-        mut counts: impl FnMut(&explore::FailingSeed) -> Result<bool, E>,
+        mut counts: impl FnMut(&FailingSeed) -> Result<bool, E>,
     ) -> Result<BatchResult, E> {
         self.run(protocol, progress, |asked| {
             let mut explored = self.request(Command::new(program), asked)?;
@@ -248,7 +244,7 @@ impl Batch {
     pub(crate) fn finding(
         self,
         protocol: &str,
-        found: &explore::FailingSeed,
+        found: &FailingSeed,
         effect: VerdictEffect,
     ) -> Option<Finding> {
         let (row, command) = self.row_and_command(protocol, found.seed);
@@ -285,23 +281,17 @@ impl Batch {
         let Ok(settings) = Settings::checked(registration.settings.clone(), &protocol.descriptor()) else {
             return finding;
         };
-        let plan = ScheduleParameters { seed, liars: self.byzantine, ..default_plan(registration) };
+        let plan = ScheduleParameters {
+            seed,
+            liars: self.byzantine,
+            ..ScheduleParameters::of(&protocol.descriptor())
+        };
         explain_finding(
             finding,
             &Search { name, protocol, settings: &settings, plan, series: self.series },
             registration,
             folder,
         )
-    }
-}
-
-fn default_plan(registration: &Registration) -> ScheduleParameters {
-    let protocol = registration.protocol.descriptor();
-    let replicas = ScheduleParameters::default().replicas.max(protocol.cluster_sizes.0);
-    ScheduleParameters {
-        replicas,
-        behaviours: protocol.particulars.behaviours,
-        ..ScheduleParameters::default()
     }
 }
 
@@ -313,10 +303,14 @@ pub fn run_schedules(
 ) -> Result<BatchResult, ExploreError> {
     let protocol = &*registration.protocol;
     let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
-    let plan =
-        ScheduleParameters { seed: asked.first_seed, liars: asked.byzantine, ..default_plan(registration) };
+    let plan = ScheduleParameters {
+        seed: asked.first_seed,
+        liars: asked.byzantine,
+        ..ScheduleParameters::of(&protocol.descriptor())
+    };
     let search = Search { name: &registration.name, protocol, settings: &settings, plan, series };
-    let Survey { report, undecided } = search.survey(asked.count, SHRINK_BUDGET)?;
+    let Survey { report, undecided, error } = search.survey(asked.count, SHRINK_BUDGET)?;
+    error.into_iter().for_each(report_error);
     Ok(BatchResult { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
 }
 

@@ -13,7 +13,7 @@ use consensus_bench_data::exact_values::{ExactValues, row_of};
 use consensus_bench_data::results::{ExactResult, ScenarioResult, reason_not_to_compare};
 use consensus_bench_data::scenario::{Scenario, ScenarioError, Work};
 use consensus_bench_data::topology;
-use consensus_bench_explore::{ExploreError, check_determinism_of};
+use consensus_bench_explore::check_determinism_of;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_process::child::own_program;
@@ -25,6 +25,7 @@ use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_run::workloads::{PLAIN_SEED, Workload, WorkloadOutcome};
 use consensus_bench_run::{stoppable, time_limit};
+use consensus_bench_schedules::ExploreError;
 use protocol_core::{LaunchError, locked};
 
 use crate::error::GateError;

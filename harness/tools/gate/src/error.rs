@@ -6,10 +6,10 @@ use consensus_bench_compare::sides::ComparisonError;
 use consensus_bench_compare::verdict::Omission;
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::scenario::ScenarioError;
-use consensus_bench_explore::ExploreError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
 use consensus_bench_run::suite::SuiteError;
+use consensus_bench_schedules::ExploreError;
 use consensus_bench_store::{StoreError, exit_code_of};
 use thiserror::Error;
 

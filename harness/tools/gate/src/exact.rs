@@ -7,7 +7,6 @@ use consensus_bench_compare::seeds::NO_ALLOCATOR;
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_process::child::own_program;
-use consensus_bench_run::place::is_program;
 use consensus_bench_run::resources::ThreadHeapCounts;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::Workload;
@@ -43,7 +42,7 @@ impl Gate<'_> {
             true => self.count_both_sides(scenarios, &workloads, progress)?,
             false => self.count_with_record(scenarios, &workloads, progress)?,
         };
-        let is_ours = |one: &Registration| !is_program(&*one.protocol);
+        let is_ours = |one: &Registration| !one.protocol.is_program();
         if ThreadHeapCounts::now().is_none()
             && self.suite.all().iter().any(is_ours)
             && report.notes.iter().all(|note| note != NO_ALLOCATOR)

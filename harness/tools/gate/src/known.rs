@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_explore::{FailingSeed, Violation};
+use consensus_bench_schedules::{FailingSeed, Violation};
 use consensus_bench_table::quantity;
 
 use crate::panic_places::{Place, Places};
@@ -160,7 +160,7 @@ impl KnownFailures {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_explore::Promise;
+    use consensus_bench_schedules::Promise;
 
     use super::*;
 

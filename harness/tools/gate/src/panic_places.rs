@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_compare::sides::{BASE, HEAD};
-use consensus_bench_explore::Violation;
+use consensus_bench_schedules::Violation;
 
 use crate::commits::Commits;
 
@@ -118,7 +118,7 @@ fn parse_hunks(diff: &str) -> BTreeMap<PathBuf, Vec<Hunk>> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_explore::Promise;
+    use consensus_bench_schedules::Promise;
 
     use super::*;
 

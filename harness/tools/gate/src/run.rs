@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use consensus_bench_data::scenario::{Scenario, Work};
-use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_load::interrupt;
 use consensus_bench_owned::Temporary;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::job::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::COUNTS;
+use consensus_bench_schedules::{FINDINGS, Hang};
 use consensus_bench_store::Store;
 
 use crate::accepted;

@@ -6,11 +6,12 @@ use std::path::Path;
 use std::time::Instant;
 
 use consensus_bench_compare::request::Schedules;
-use consensus_bench_explore::{ExploreError, FINDINGS, Violation, check_determinism_of, out_of_reach};
+use consensus_bench_explore::check_determinism_of;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::stoppable;
 use consensus_bench_run::suite::Registration;
+use consensus_bench_schedules::{ExploreError, FINDINGS, Violation, out_of_reach};
 use protocol_core::LaunchError;
 
 use crate::accepted::Acceptances;

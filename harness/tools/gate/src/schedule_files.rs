@@ -1,18 +1,18 @@
 //! The files of the safety tier: the schedules that a project commits as regression tests, and those of new findings.
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use consensus_bench_data::escape::{as_typed, printable};
-use consensus_bench_explore::{
-    Case, EXTENSION, Explained, Hang, Promise, Search, ShrinkLimits, Survey, Violation,
-};
+use consensus_bench_explore::write_explanation;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::caller::folder_of_caller;
 use consensus_bench_process::output::report_error;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::{stoppable, uninterrupted};
+use consensus_bench_schedules::{
+    COMMITTED, Case, Explained, Hang, Promise, Search, ShrinkLimits, Survey, Violation, schedules_in,
+};
 use consensus_bench_store::Store;
 
 use crate::accepted::violation_of;
@@ -21,8 +21,6 @@ use crate::tiers::is_certain_violation;
 use consensus_bench_compare::policy::project_folder;
 use consensus_bench_compare::verdict::{Excuse, Fact, FailingSchedule, Finding, Harm, VerdictEffect};
 
-/// The folder of a project's committed schedules.
-const FOLDER: &str = "ci/schedules";
 /// The limits for shrinking in the gate. The command that reruns a finding shrinks it further.
 const SHRINK_EFFORT: ShrinkLimits = ShrinkLimits { runs: 600, events: 10_000_000 };
 
@@ -45,9 +43,9 @@ pub(crate) fn replay_committed(
     replayed: &mut SafetyResults,
 ) -> Result<(), String> {
     let here = folder_of_caller();
-    let folder = project_folder(store).join(FOLDER);
-    let mut paths = schedules_in(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-    paths.sort();
+    let folder = project_folder(store).join(COMMITTED);
+    let paths = schedules_in(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+
     let mut others = BTreeSet::new();
     for path in &paths {
         let case = Case::read(path)?;
@@ -90,7 +88,9 @@ pub(crate) fn replay_committed(
     }
     if !others.is_empty() {
         let others = others.into_iter().collect::<Vec<_>>().join(", ");
-        replayed.notes.push(format!("the schedules in {FOLDER} for other protocols were not run: {others}"));
+        replayed
+            .notes
+            .push(format!("the schedules in {COMMITTED} for other protocols were not run: {others}"));
     }
     Ok(())
 }
@@ -108,24 +108,6 @@ pub(crate) fn keep_last_stories(findings: &mut [Finding], is_new: impl Fn(&Findi
             schedule.story.clear();
         }
     }
-}
-
-/// Returns the schedule files in a folder and its subfolders.
-fn schedules_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
-    let entries = match std::fs::read_dir(folder) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
-    let mut paths = Vec::new();
-    for entry in entries {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            paths.extend(schedules_in(&entry.path())?);
-        } else if entry.path().extension().is_some_and(|it| it.eq_ignore_ascii_case(EXTENSION)) {
-            paths.push(entry.path());
-        }
-    }
-    Ok(paths)
 }
 
 /// Returns the finding for a schedule's violations, with the command that repeats it, or `None` without violations.
@@ -181,7 +163,7 @@ pub(crate) fn explain_finding(
         let case = case.with_situations_of(&explained);
         let files = match case
             .write(&path, &explained.violations)
-            .and_then(|()| explained.write(&case, &path))
+            .and_then(|()| write_explanation(&case, &explained, &path))
         {
             Ok(written) => describe_files(&path, written.as_ref().map(|written| written.diagram.as_path())),
             Err(error) => {
@@ -219,7 +201,7 @@ pub(crate) fn hang_finding(hang: &Hang, folder: &Path, effect: VerdictEffect) ->
 
 /// Returns the lines that name the files of a finding, and the command that keeps it.
 fn describe_files(schedule: &Path, diagram: Option<&Path>) -> Vec<String> {
-    let kept = format_relative_path(&project_folder(&consensus_bench_command::store()).join(FOLDER));
+    let kept = format_relative_path(&project_folder(&consensus_bench_command::store()).join(COMMITTED));
     let schedule = format_relative_path(schedule);
     let diagram = diagram.map(|diagram| format!("diagram: {}", format_relative_path(diagram)));
     let keep = format!("to keep it as a regression test: mkdir -p {kept} && cp {schedule} {kept}");

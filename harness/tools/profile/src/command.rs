@@ -26,7 +26,7 @@ use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say, with_own_command};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::job::Limits;
-use consensus_bench_run::place::{is_program, is_server};
+use consensus_bench_run::place::is_server;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::resize::with_sweep_size;
 use consensus_bench_run::subject::single_load_refusal;
@@ -445,7 +445,7 @@ pub fn advice_if_out_of_process(protocol: &Registration, place_of_file: Option<P
     if is_server(&*protocol.protocol) {
         return Some("use the server's own profiler, or `perf record -p`, during a `run`".into());
     }
-    if is_program(&*protocol.protocol) {
+    if protocol.protocol.is_program() {
         return Some("use a profiler of the program's language, or `perf record -p`, during a `run`".into());
     }
     if let Some(place) = protocol.place {

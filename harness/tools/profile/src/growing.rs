@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use consensus_bench_data::files::{Document, FileError};
-use consensus_bench_run::place::is_program;
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::runner::RunError;
 use consensus_bench_run::stoppable;
@@ -34,7 +33,7 @@ struct GrowthFile {
 pub fn measure(path: &CodePath, protocol: &Registration) -> Result<Option<Growth>, RunError> {
     keep_free_pages();
     let with_cause = |mut growth: Growth| {
-        let needs_cause = growth.grows && growth.cause.is_none() && !is_program(&*protocol.protocol);
+        let needs_cause = growth.grows && growth.cause.is_none() && !protocol.protocol.is_program();
         if let Some(path) = growth.largest_complete().filter(|_| needs_cause) {
             growth.cause = main_cause(protocol, &Workload::Path(path), &growth.metric);
         }

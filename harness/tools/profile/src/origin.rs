@@ -15,18 +15,19 @@ use super::Frame;
 const STANDARD_CRATES: [&str; 3] = ["alloc", "core", "std"];
 
 /// The packages whose folder has a different name, by the end of the folder's path.
-const PACKAGES_BY_FOLDER: [(&str, &str); 30] = [
+const PACKAGES_BY_FOLDER: [(&str, &str); 31] = [
     ("/harness", "consensus-bench"),
     ("/harness/callgrind", "consensus-bench-callgrind"),
     ("/harness/command", "consensus-bench-command"),
+    ("/harness/common", "consensus-bench-common"),
     ("/harness/data", "consensus-bench-data"),
     ("/harness/features", "consensus-bench-features"),
     ("/harness/load", "consensus-bench-load"),
     ("/harness/mcp", "consensus-bench-mcp"),
     ("/harness/owned", "consensus-bench-owned"),
     ("/harness/process", "consensus-bench-process"),
-    ("/harness/released", "consensus-bench-released"),
     ("/harness/run", "consensus-bench-run"),
+    ("/harness/schedules", "consensus-bench-schedules"),
     ("/harness/stats", "consensus-bench-stats"),
     ("/harness/store", "consensus-bench-store"),
     ("/harness/table", "consensus-bench-table"),

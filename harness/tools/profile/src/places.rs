@@ -28,7 +28,8 @@ const NEARLY_ALL: f64 = 0.9;
 /// The minimum number of samples in each half of a profile for judging whether a cost grows.
 const MIN_SAMPLES_PER_HALF: u64 = 10;
 /// The crates of the harness that run the load. Their callers are not part of the protocol.
-const HARNESS_CRATES: [&str; 3] = ["consensus-bench", "consensus-bench-load", "consensus-bench-run"];
+const HARNESS_CRATES: [&str; 4] =
+    ["consensus-bench", "consensus-bench-common", "consensus-bench-load", "consensus-bench-run"];
 
 const DOCUMENT: Document = Document { what: "profile of functions", version: 1 };
 

@@ -99,7 +99,8 @@ const RULES: &[Rule] = &[
     Rule { kind: WorkCategory::Allocation, crates: &[], files: &[], functions: &["__rustc::__r*", "__rust_alloc*", "__rust_dealloc", "__rust_realloc"] },
     files(WorkCategory::Allocation, &["alloc"], &["src/alloc.rs"]),
     files(WorkCategory::Allocation, &["std"], &["src/alloc.rs", "src/sys/alloc/*"]),
-    files(WorkCategory::Allocation, &["consensus-bench-load"], &["src/resources/allocator.rs"]),
+    // Stored programs and profiles have the allocator in the second crate.
+    files(WorkCategory::Allocation, &["consensus-bench-common", "consensus-bench-load"], &["src/resources/allocator.rs"]),
     crates(WorkCategory::Allocation, &["dhat"]),
 
     // Hashes and cryptography.
@@ -258,7 +259,7 @@ mod tests {
     #[test]
     fn allocator_rule_matches_the_allocators_actual_path() {
         let allocator =
-            std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../load/src/resources/allocator.rs");
+            std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../common/src/resources/allocator.rs");
         // This fails if the file does not exist.
         let allocator = allocator.canonicalize().unwrap();
         assert_eq!(kind("alloc", &allocator.display().to_string()), Some(WorkCategory::Allocation));

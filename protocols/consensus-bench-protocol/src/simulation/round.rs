@@ -365,6 +365,9 @@ impl<R: Replica> SimulatedCluster<R> {
         for index in 0..self.nodes[id.index()].effects.rejections.len() {
             let Rejection { command, leader } = self.nodes[id.index()].effects.rejections[index];
             if let Some(pending) = self.nodes[id.index()].unanswered.remove(&command) {
+                if let Some(witness) = &self.witness {
+                    witness.see_detail(&|| Step::Refused(command, leader));
+                }
                 self.return_to_client(id, at, pending, leader);
             }
         }

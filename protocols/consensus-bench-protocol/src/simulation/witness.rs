@@ -89,6 +89,8 @@ pub enum Step {
     Received(Passed),
     /// The replica handles a client's command.
     Requested(CommandId),
+    /// The replica refuses a client's command, and may name the leader.
+    Refused(CommandId, Option<ReplicaId>),
     /// One of the replica's timers has expired.
     Timer,
     /// The replica receives another input, described as text.

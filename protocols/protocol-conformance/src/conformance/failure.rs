@@ -206,6 +206,10 @@ impl Protocol for LaunchRecorder<'_> {
         self.0.join(invitation).await
     }
 
+    fn is_program(&self) -> bool {
+        self.0.is_program()
+    }
+
     fn as_any(&self) -> Option<&dyn Any> {
         self.0.as_any()
     }

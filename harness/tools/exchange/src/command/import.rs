@@ -8,10 +8,10 @@ use crate::import::{
 use clap::{Args, ValueEnum};
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::{self, FileError};
-use consensus_bench_explore::FINDINGS;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE, record_violation};
 use consensus_bench_process::output::{report_error, say, with_own_command};
 use consensus_bench_run::safety::transactions::IsolationLevel;
+use consensus_bench_schedules::FINDINGS;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::store;

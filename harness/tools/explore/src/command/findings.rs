@@ -12,14 +12,15 @@ use consensus_bench_process::exit::{
 use consensus_bench_process::output::{note, report_error, say, with_own_command};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::{stoppable, uninterrupted};
-use consensus_bench_table::quantity::counted;
+use consensus_bench_schedules::{
+    Case, EXTENSION, Explained, FINDINGS, Hang, NOT_DETERMINISTIC_PREFIX, Search, ShrinkLimits, Survey,
+    Violation,
+};
 use serde::Serialize;
 
 use super::exit_code_of;
-use crate::repeat::NOT_DETERMINISTIC_PREFIX;
-use crate::{Case, EXTENSION, Explained, FINDINGS, Hang, Search, ShrinkLimits, Survey, Violation};
-
-const SHRINK_EFFORT: ShrinkLimits = ShrinkLimits { runs: 1_500, events: 20_000_000 };
+use crate::fresh_processes::first_difference;
+use crate::write_explanation;
 
 /// The files and the story that explain a finding.
 #[derive(Serialize)]
@@ -76,10 +77,7 @@ pub(super) fn explain(
             )),
             Some((case, explained)) => {
                 files = files.replace(&case, &explained);
-                let (faults, commands) = case.counts();
-                let faults = counted(faults, "fault");
-                let commands = counted(commands, "command");
-                print_text(&format!("\nseed {seed}, shrunk to {faults} and {commands}:"));
+                print_text(&format!("\nseed {seed}, shrunk to {}:", case.describe_size()));
                 print_text(&files.describe(search.name, &explained));
             }
             None if violations.last().is_some_and(|last| last.what.starts_with(NOT_DETERMINISTIC_PREFIX)) => {
@@ -124,7 +122,9 @@ fn shrink(
     let progress =
         |size| line.set_message(format!("shrinking seed {seed}: {size} faults and commands are left"));
     let work = || {
-        let Some(case) = search.shrink(survey, index, SHRINK_EFFORT, progress)? else { return Ok(None) };
+        let Some(case) = search.shrink(survey, index, ShrinkLimits::USUAL, progress)? else {
+            return Ok(None);
+        };
         case.run(registration).map(|explained| Some((case.with_situations_of(&explained), explained)))
     };
     let shrunk = stoppable(None, work).unwrap_or(Ok(None));
@@ -196,7 +196,7 @@ fn replay_on<'a>(
 ) -> Result<ReplayReport<'a>, Failure> {
     let name = &registration.name;
     let explained = case.run(registration).map_err(|error| Failure::of(name, error))?;
-    let repeat = || case.first_difference(registration).map_err(|error| Failure::of(name, error));
+    let repeat = || first_difference(case, registration).map_err(|error| Failure::of(name, error));
     // A violation is reported even if the repetition fails or is interrupted.
     let difference = match exit_code_of(&explained.violations) {
         Some(EXIT_UNSAFE) => {
@@ -213,7 +213,8 @@ fn replay_on<'a>(
         stem += &format!("-on-{}", name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"));
     }
     let beside = store().home.join(FINDINGS).join(format!("{stem}.{EXTENSION}"));
-    let renamed = Case { protocol: name.clone(), ..case.clone() };
+    let mut renamed = case.clone();
+    renamed.protocol = name.clone();
     let files = FindingFiles::write(&renamed, &explained, Some(path.into()), Some(&beside));
     match (format, explained.violations.is_empty(), explained.is_cut_off) {
         (Format::Json, ..) => {}
@@ -256,7 +257,8 @@ impl FindingFiles {
         schedule: Option<PathBuf>,
         beside: Option<&Path>,
     ) -> FindingFiles {
-        let written = beside.and_then(|beside| explained.write(case, beside).map_err(report_error).ok()?);
+        let written = beside
+            .and_then(|beside| write_explanation(case, explained, beside).map_err(report_error).ok()?);
         let (diagram, trace) = written.map(|written| (written.diagram, written.trace)).unzip();
         FindingFiles {
             diagram,
@@ -267,18 +269,9 @@ impl FindingFiles {
     }
 
     fn describe(&self, protocol: &str, explained: &Explained) -> String {
-        let violation = explained.violations.iter().map(|one| {
-            format!("{}: {one}", if one.promise.is_guarantee() { "violation" } else { "failure" })
-        });
         let paths = [("diagram", &self.diagram), ("trace", &self.trace)].into_iter();
         let paths = paths
             .filter_map(|(what, path)| Some(printable(&format!("{what}: {}", path.as_ref()?.display()))));
-        let headline = explained.headline(protocol).into_iter();
-        headline
-            .chain(self.story.iter().cloned())
-            .chain(violation)
-            .chain(paths)
-            .collect::<Vec<_>>()
-            .join("\n")
+        explained.describe(protocol).into_iter().chain(paths).collect::<Vec<_>>().join("\n")
     }
 }

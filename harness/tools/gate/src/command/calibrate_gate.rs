@@ -33,7 +33,7 @@ use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{Format, step_line, values};
 use consensus_bench_compare::policy::workspace_policy;
-use consensus_bench_run::place::{is_program, is_server};
+use consensus_bench_run::place::is_server;
 use protocol_core::Order;
 
 /// The names of the base and its copy in recorded rounds.
@@ -170,7 +170,7 @@ impl CalibrateGate {
         progress: impl Fn(&str),
     ) -> Result<(Vec<NamedBlocks>, BTreeMap<String, BenchNoise>), Failure> {
         let protocol = registration.name.as_str();
-        let is_apart = is_program(&*registration.protocol);
+        let is_apart = registration.protocol.is_program();
         if is_apart && self.effects.iter().any(|&effect| effect > 0.0) {
             note!(
                 "{protocol}: only false alarms are counted, because a replica program can't be slowed down from outside"

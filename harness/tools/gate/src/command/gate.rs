@@ -33,10 +33,9 @@ use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{help, step_line, store, values};
 use consensus_bench_compare::policy::{Shard, workspace_policy};
-use consensus_bench_explore::with_watchdog;
-use consensus_bench_process::exit::record_violation;
+use consensus_bench_process::exit::{final_code, record_violation};
 use consensus_bench_profile::stack_of_thread;
-use consensus_bench_run::place::is_program;
+use consensus_bench_schedules::with_watchdog;
 
 /// The scenario whose cluster and clients are used to compare two protocols.
 const COMPARISON_SCENARIO: &str = "high_load";
@@ -151,7 +150,7 @@ impl Gate {
         };
         let commit = git_commit();
         let report_hang =
-            |hang| self.judging.show(&hang_report(&hang, &store, &options, commit.clone()), None);
+            |hang| final_code(self.judging.show(&hang_report(&hang, &store, &options, commit.clone()), None));
         let ended = self.judging.judge(
             || {
                 Steps::counted(options.tiers.iter().map(|tier| tier.name()))
@@ -256,7 +255,7 @@ impl Judging {
         [base, head]: [&Registration; 2],
         chosen: &Chosen,
     ) -> Result<Report, Failure> {
-        if is_program(&*base.protocol) != is_program(&*head.protocol) {
+        if base.protocol.is_program() != head.protocol.is_program() {
             return Err(Failure::usage(
                 "only one of these protocols runs through a pipe, so their times are not comparable; `run --scenario \
                  cost` compares their counts",

@@ -25,7 +25,6 @@ use consensus_bench_data::results::Better;
 use consensus_bench_explore::check_determinism_of;
 use consensus_bench_process::child::{ChildError, output_of};
 use consensus_bench_process::exit::EXIT_UNSAFE;
-use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
 
 use self::program::{CountRequests, Repeat, TARGET_COUNT_TIME};
@@ -219,7 +218,7 @@ pub fn measure_suite(suite: &Suite, progress: impl Fn(&str)) -> Result<ExactValu
 /// Refuses a protocol that is not deterministic or could not be checked. Counting itself reports a protocol that can't
 /// be launched.
 fn check_determinism(suite: &Suite) -> Result<(), InstructionsError> {
-    let mut counted = suite.all().iter().filter(|one| !is_program(&*one.protocol));
+    let mut counted = suite.all().iter().filter(|one| !one.protocol.is_program());
     counted.try_for_each(|one| match check_determinism_of(one) {
         Ok(Some(what)) => Err(InstructionsError::not_counted(&one.name, what)),
         Err(error) if one.simulates().is_ok() => {
@@ -231,7 +230,7 @@ fn check_determinism(suite: &Suite) -> Result<(), InstructionsError> {
 
 /// Returns the protocols whose instructions can be counted.
 fn countable_protocols(suite: &Suite) -> Vec<String> {
-    suite.all().iter().filter(|one| !is_program(&*one.protocol)).map(|one| one.name.clone()).collect()
+    suite.all().iter().filter(|one| !one.protocol.is_program()).map(|one| one.name.clone()).collect()
 }
 
 /// Judges `new` against `old`. Returns the number of counts judged, and the findings.

@@ -4,8 +4,8 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_explore::{ExploreError, FailingSeed, Violation, are_alike};
 use consensus_bench_run::suite::Registration;
+use consensus_bench_schedules::{ExploreError, FailingSeed, Violation, are_alike};
 
 use super::{ProveError, shorten_build_error};
 use crate::batch::Batch;

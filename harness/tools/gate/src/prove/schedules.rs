@@ -1,8 +1,8 @@
 //! Runs the fault schedules of a proof with the head's program. The base's program then shows whether the change caused
 //! a violation.
 
-use consensus_bench_explore::ExploreError;
 use consensus_bench_run::suite::Registration;
+use consensus_bench_schedules::ExploreError;
 
 use super::{Proof, ProveError, unsafe_base_error};
 use crate::batch::Batch;

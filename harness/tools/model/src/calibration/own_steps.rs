@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use consensus_bench_run::place::is_program;
 use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::{TimedCluster, TimedLoop};
@@ -34,7 +33,7 @@ pub(super) fn fit_own_steps(
     longest_s: f64,
 ) -> Result<Option<(WorkCosts, Vec<FittedCell>)>, RunError> {
     // A step of a replica program mostly waits for its pipes.
-    if is_program(&*registration.protocol) {
+    if registration.protocol.is_program() {
         return Ok(None);
     }
     let descriptor = registration.protocol.descriptor();

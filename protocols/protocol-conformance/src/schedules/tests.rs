@@ -1,0 +1,74 @@
+//! Runs schedules on the contract's example, with the mistakes of a first adapter.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use super::{Folders, ScheduleSeries, Schedules, Verdict};
+
+include!("../../../consensus-bench-protocol/example.rs");
+
+/// The example, with an edit of each cluster's specification.
+struct Edited(fn(&mut ClusterSpec) -> Result<(), LaunchError>);
+
+impl Protocol for Edited {
+    fn descriptor(&self) -> Descriptor {
+        PrimaryBackup.descriptor()
+    }
+
+    fn replicas(&self, mut spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        (self.0)(&mut spec)?;
+        PrimaryBackup.replicas(spec)
+    }
+}
+
+const PLAIN: Schedules = Schedules::Seeded { series: ScheduleSeries::Plain, liars: 0, seeds: 3 };
+
+/// Runs schedules with one folder for findings and committed files, so that every finding is committed at once.
+fn verdict(schedules: Schedules, protocol: &dyn Protocol, folder: &tempfile::TempDir) -> Verdict {
+    let folders = Folders { committed: folder.path().into(), findings: folder.path().into() };
+    schedules.run(protocol, &folders, |hang| panic!("{hang:?}"))
+}
+
+fn failure(schedules: Schedules, protocol: &dyn Protocol, folder: &tempfile::TempDir) -> String {
+    match verdict(schedules, protocol, folder) {
+        Verdict::Failed(text) => text,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_failing_seed_is_shrunk_and_its_file_fails_until_the_bug_is_fixed() {
+    let folder = tempfile::tempdir().unwrap();
+    assert!(matches!(verdict(Schedules::Committed, &PrimaryBackup, &folder), Verdict::Skipped(_)));
+    let forgetful = Edited(|spec| {
+        spec.durable = false;
+        Ok(())
+    });
+    let found = failure(PLAIN, &forgetful, &folder);
+    assert!(found.contains(", shrunk to ") && found.contains("\nschedule: "), "{found}");
+    let replayed = failure(Schedules::Committed, &forgetful, &folder);
+    let mut story = found.lines().filter(|line| line.starts_with('>')).peekable();
+    assert!(story.peek().is_some() && story.all(|line| replayed.contains(line)), "{found}\n{replayed}");
+    assert_eq!(verdict(Schedules::Committed, &PrimaryBackup, &folder), Verdict::Passed);
+    std::fs::write(folder.path().join("cut.schedule"), "format 1\nreplicas three").unwrap();
+    assert!(failure(Schedules::Committed, &PrimaryBackup, &folder).contains("cut.schedule: line 2"));
+}
+
+#[test]
+fn an_adapter_without_determinism_or_virtual_time_fails_in_one_line() {
+    static LAUNCHES: AtomicU64 = AtomicU64::new(0);
+    let random = Edited(|spec| {
+        spec.seed = LAUNCHES.fetch_add(1, Relaxed);
+        Ok(())
+    });
+    let real = Edited(|_| Err(LaunchError::NotSimulated { protocol: "mine", why: "it has threads" }));
+    for (protocol, cause) in [(random, "is not deterministic"), (real, "it has threads")] {
+        let text = failure(PLAIN, &protocol, &tempfile::tempdir().unwrap());
+        assert!(text.contains(cause) && text.lines().count() == 1, "{text}");
+    }
+}
+
+#[test]
+fn a_panic_fails_with_its_seed() {
+    let text = failure(PLAIN, &Edited(|_| panic!("no such entry")), &tempfile::tempdir().unwrap());
+    assert!(text.contains("seed 0") && text.contains("no such entry"), "{text}");
+}
