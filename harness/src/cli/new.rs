@@ -2,6 +2,7 @@
 //! protocol to such a package.
 
 mod language;
+mod library;
 mod protocol;
 mod source;
 
@@ -9,12 +10,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::Args;
-use consensus_bench_data::escape::as_typed;
+use consensus_bench_data::escape::{as_typed, printable};
 use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::say;
 
 use self::language::{Language, make_example};
+use self::library::Library;
 use self::protocol::{Template, add_protocol, file_name_for, type_name_for};
 use self::source::PackageSource;
 use super::failure::Failure;
@@ -129,6 +131,7 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     let texts = FILES.map(|(file, text)| (folder.join(file), source.fill_template(text)));
     let place = folder.strip_prefix(top).unwrap_or(Path::new("")).display().to_string();
     let workflows = WORKFLOWS.map(|(file, text)| (top.join(file), fill_workflow_folder(text, &place)));
+    let mut library = Library::around(&folder, top);
     let mut files: Vec<(PathBuf, String)> = texts.into_iter().chain(workflows).collect();
     for (file, text) in &mut files {
         // `--protocol NAME` in the README is a placeholder for the reader, and `_NAME` ends a variable, so both are kept.
@@ -137,12 +140,19 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
         *text = text.replace("CRATE", &name.replace('-', "_"));
         if file.ends_with(MANIFEST) {
             *text = template.add_dependencies(text).unwrap_or_else(|| text.clone());
+            match library.as_ref().and_then(|library| library.add_to(text)) {
+                Some(with_library) => *text = with_library,
+                None => library = None,
+            }
         }
     }
     files.push((folder.join(example), template.source(FIRST_PROTOCOL)));
     let lock_file = folder.join("Cargo.lock");
     files.extend(source.lock_file().map(|lock| (lock_file.clone(), lock)));
     write_files(files, &folder, top, &["target"], &format!("{name} with the protocol `{FIRST_PROTOCOL}`"))?;
+    if let Some(Library { name, .. }) = library {
+        say!("It depends on {}, whose lines profiles will name.", printable(&name));
+    }
     // Libraries often ignore all lock files. Without its own, the package would get new dependencies in every run of CI.
     if is_ignored(top, &lock_file) {
         let others = std::fs::read_to_string(folder.join(GITIGNORE)).unwrap_or_default();
@@ -162,7 +172,7 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
         say!("  cd {}", as_typed(&asked.to_string_lossy()));
     }
     say!("  cargo bench                                # the overview; the first build takes minutes");
-    say!("  cargo test --release                       # conformance, without a second build");
+    say!("  cargo test --release                       # conformance and schedules, without a second build");
     say!("  cargo consensus-bench gate --base main     # judges your commits, as the workflow does");
     Ok(())
 }
@@ -338,7 +348,7 @@ mod tests {
         assert!(list.contains("Arc::new(two_words::TwoWords)"), "{list}");
         assert!(read(package.join("src/two_words.rs")).contains("Descriptor::new(\"two-words\""));
         let tests = read(package.join(TESTS));
-        assert!(tests.contains("Checks::of(my_suite::two_words::TwoWords),\n"), "{tests}");
+        assert!(tests.contains("Checks::of(my_suite::two_words::TwoWords).schedules(100),\n"), "{tests}");
         let refused = |made: Result<(), Failure>| made.unwrap_err().message;
         assert!(
             refused(add_protocol(&package, "two-words", Template::StateMachine)).contains("is there already")
@@ -367,6 +377,31 @@ mod tests {
         let error = make_package(&other, None, Template::StateMachine).unwrap_err().to_string();
         assert!(error.ends_with("other/src/main.rs is there already; choose another name"), "{error}");
         assert_eq!(other.read_dir().unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_package_depends_on_the_library_of_its_repository() {
+        let dependency_in = |files: &[(&str, &str)]| {
+            let folder = tempfile::tempdir().unwrap();
+            for (file, text) in files.iter().chain(&[(".git/HEAD", "")]) {
+                write(&folder.path().join(file), text).unwrap();
+            }
+            make_package(&folder.path().join("bench"), None, Template::Tokio).unwrap();
+            let manifest: toml::Table = read(folder.path().join("bench").join(MANIFEST)).parse().unwrap();
+            let path = manifest["dependencies"].get("mine")?["path"].as_str()?.to_string();
+            assert_eq!(
+                manifest["profile"]["release"]["package"]["mine"]["debug"].as_str(),
+                Some("line-tables-only")
+            );
+            Some(path)
+        };
+        let library = "package.name = 'mine'\n[lib]";
+        let workspace = (MANIFEST, "workspace.members = ['crates/*']");
+        assert_eq!(dependency_in(&[(MANIFEST, library)]).unwrap(), "..");
+        assert_eq!(dependency_in(&[workspace, ("crates/a/Cargo.toml", library)]).unwrap(), "../crates/a");
+        let other = ("crates/b/Cargo.toml", "package.name = 'other'\n[lib]");
+        assert_eq!(dependency_in(&[workspace, ("crates/a/Cargo.toml", library), other]), None);
+        assert_eq!(dependency_in(&[(MANIFEST, "package.name = 'mine'")]), None, "a program is no library");
     }
 
     #[test]

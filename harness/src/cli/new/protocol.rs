@@ -88,7 +88,7 @@ fn add_tests(package: &Path, name: &str) -> Result<(), Failure> {
     let manifest = manifest.parse::<toml::Table>().unwrap_or_default();
     let called = |table: &str| manifest.get(table)?.get("name")?.as_str().map(|name| name.replace('-', "_"));
     let library = called("lib").or_else(|| called("package")).unwrap_or_else(|| "my_suite".into());
-    let entry = format!("Checks::of({library}::{module}::{}),", type_name_for(name));
+    let entry = format!("Checks::of({library}::{module}::{}).schedules(100),", type_name_for(name));
     let file = package.join(TESTS);
     match std::fs::read_to_string(&file).unwrap_or_default().split_once(LIST_END_MARKER) {
         Some((before, after)) => {
@@ -138,18 +138,9 @@ impl Template {
 
     /// Returns the example under another name.
     pub(super) fn source(self, name: &str) -> String {
-        let (what, explained_by) = match self {
-            Template::StateMachine => (
-                "a primary numbers commands, sends them to its backups, and delivers once all have them. It tolerates no fault",
-                CONTRACT_CRATE,
-            ),
-            Template::Tokio => (
-                "an elected primary copies its log to its backups, and delivers what a majority has saved. It tolerates crashes",
-                HOST_CRATE,
-            ),
-        };
+        let explained_by = if self == Template::Tokio { HOST_CRATE } else { CONTRACT_CRATE };
         let about = format!(
-            "//! `{name}`: {what}.\n//! An example to start from; `cargo doc -p {explained_by} --open` explains what it uses.\n\n"
+            "//! `{name}`: an elected primary copies its log to its backups, and delivers what a majority has saved.\n//! An example to start from; `cargo doc -p {explained_by} --open` explains what it uses.\n\n"
         );
         let example =
             self.example().replace("struct PrimaryBackup", "/// The protocol.\npub struct PrimaryBackup");
