@@ -32,7 +32,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Steps, Verbosity};
 use consensus_bench_load::quantity::counted;
 use consensus_bench_process::exit::{
-    EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations, unless_interrupted,
+    EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations, unless_interrupted,
 };
 use consensus_bench_process::output::{has_failed, note, say};
 use consensus_bench_run::admission::Admission;
@@ -414,6 +414,10 @@ impl Session {
         }
         if self.shows_rows() {
             self.print_summary(reported);
+        }
+        // A confirmed loss has decided the comparison, however that has ended.
+        if self.exit_code == EXIT_REGRESSION {
+            return EXIT_REGRESSION;
         }
         unless_interrupted(if has_failed() { self.exit_code.max(EXIT_TOOL) } else { self.exit_code })
     }

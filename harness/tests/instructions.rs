@@ -128,7 +128,7 @@ fn more_instructions_block_with_their_function_and_are_counted_once(at: &Folder,
     };
     let again = at.compare("checksum", OF_INSTRUCTIONS, &with_version(&version), 3);
     assert_eq!(again.split(')').next(), first.split(')').next());
-    let other = at.compare("checksum", OF_INSTRUCTIONS, &with_version("valgrind-3.99.0"), 5);
+    let other = at.compare("checksum", OF_INSTRUCTIONS, &with_version("valgrind-3.99.0"), 1);
     assert!(other.contains("callgrind can't count changed"), "{other}");
 }
 

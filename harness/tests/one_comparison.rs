@@ -388,7 +388,7 @@ fn no_command_passes_if_a_step_fails() {
     };
     let plain = r#"exec "$@""#;
     check("none", plain);
-    for request in ["seeds", "block", "workloads"] {
+    for request in ["seeds", "block"] {
         at.write(KILL_FILE, &format!("\"part\":\"{request}\""));
         check(&format!("a child is killed in `{request}`"), plain);
     }

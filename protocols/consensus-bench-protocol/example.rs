@@ -1,6 +1,6 @@
 use protocol_core::*;
 
-use self::library::{Kind, Member, Packet};
+use library::{Kind, Member, Packet};
 
 /// This module stands in for your library. It elects a primary and copies its log, by the rules of Raft, and does no I/O.
 mod library {

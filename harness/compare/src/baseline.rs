@@ -133,6 +133,11 @@ pub fn compare_recorded(
     if before != now {
         report.notes.push(format!("Timelines may differ because {}.", TaskDifference::Rules));
     }
+    if options.budget.is_zero() {
+        report.notes.push(
+            "Without a budget, only the stored counts are judged, and no instructions or timings.".into(),
+        );
+    }
     report.notes.append(&mut subjects.notes);
     report.notes.extend(dropped::note(sides, &found, options));
     let protocols: BTreeSet<&str> = selected

@@ -221,7 +221,9 @@ pub(crate) fn fact_of(error: &ComparisonError) -> Fact {
         | ComparisonError::Stalls => Omission::Unsupported,
         ComparisonError::Base(SideFailure::Unsupported, _) => Omission::OldBase,
         ComparisonError::Base(..) => Omission::UnusableBase,
-        ComparisonError::OutOfTime | ComparisonError::NoRoom(_) => Omission::Error,
+        ComparisonError::OutOfTime | ComparisonError::NoRoom(_) | ComparisonError::Killed(_) => {
+            Omission::Error
+        }
         ComparisonError::Interrupted => Omission::Interrupted,
     })
 }

@@ -94,8 +94,11 @@ impl<'a> Counter<'a> {
                 self.without_tool(format!("callgrind can't count {}: {error}", pairing.name))
             }
             Err(error) => {
-                let omission =
-                    if let Fact::Omitted(omission) = fact_of(&error) { omission } else { Omission::Error };
+                // Both sides have run without callgrind, so neither is to blame.
+                let omission = match fact_of(&error) {
+                    Fact::Omitted(omission) if omission != Omission::UnusableBase => omission,
+                    _ => Omission::Error,
+                };
                 let omission = omission.unless_required(self.options.policy.instructions.required);
                 TierStatus::Omitted(omission, format!("callgrind can't count {}: {error}", pairing.name))
             }

@@ -169,7 +169,8 @@ fn conclude(options: &CompareOptions<'_>, found: &mut Findings) {
     }
     found.close(if is_stopped { Omission::Interrupted } else { Omission::Error }, options.policy);
     if is_stopped {
-        let tier = found.of_tier(options.first_tier().unwrap_or(Tier::Paired));
+        let tier = found
+            .of_tier(options.first_tier().filter(|_| !options.judges(Tier::Paired)).unwrap_or(Tier::Paired));
         tier.status = TierStatus::Omitted(Omission::Interrupted, "interrupted".into());
     }
     allow_trades([&mut found.counts, &mut found.instructions, &mut found.timings], options.policy);

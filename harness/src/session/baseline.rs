@@ -178,7 +178,9 @@ impl Session {
             Report::Tables => say!("\n{text}"),
             Report::Json => note!("{text}"),
         }
-        if decision.objection == Some(Objection::NoBaseline) && self.options.baselines.lenient {
+        let lacks_only_a_base =
+            decision.objection == Some(Objection::NoBaseline) && !outcome.report.has(Objection::Unfinished);
+        if lacks_only_a_base && self.options.baselines.lenient {
             note!("`--baseline-lenient` lets the run go on without a verdict");
         } else {
             self.set_exit_code(decision.exit_code);

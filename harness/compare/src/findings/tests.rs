@@ -44,6 +44,7 @@ fn of_the_errors_only_a_refusal_and_work_that_cannot_be_timed_pass() {
         (of_side(ComparisonError::Head, SideFailure::Failed), 1),
         (of_side(ComparisonError::Head, SideFailure::Unsafe), 6),
         (ComparisonError::NoRoom("home".into()), 1),
+        (ComparisonError::Killed("by the kernel".into()), 1),
         (ComparisonError::OutOfTime, 1),
     ] {
         assert_eq!(

@@ -17,6 +17,9 @@ pub enum ComparisonError {
     /// The program of the head failed, for this reason.
     #[error("the head can't be run: {1}")]
     Head(SideFailure, String),
+    /// A program was killed from outside, for which neither side is to blame.
+    #[error("a program was killed: {0}")]
+    Killed(String),
     /// A long life ended before the cluster had aged.
     #[error("it commits too slowly to finish the long life within the time limit")]
     TooSlow,
@@ -50,13 +53,13 @@ impl ComparisonError {
     pub fn of_side(side: usize, error: ChildError) -> ComparisonError {
         let (how, reason) = match error {
             ChildError::Interrupted => return ComparisonError::Interrupted,
+            ChildError::Killed { reason, .. } => return ComparisonError::Killed(reason),
             ChildError::NotUnderstood { .. } if side != HEAD => (SideFailure::Unsupported, error.reason()),
             ChildError::Unsafe { .. } => (SideFailure::Unsafe, error.reason()),
             ChildError::TimedOut { .. } => (SideFailure::TimedOut, error.reason()),
-            ChildError::Failed { .. }
-            | ChildError::Killed { .. }
-            | ChildError::NotStarted { .. }
-            | ChildError::NotUnderstood { .. } => (SideFailure::Failed, error.reason()),
+            ChildError::Failed { .. } | ChildError::NotStarted { .. } | ChildError::NotUnderstood { .. } => {
+                (SideFailure::Failed, error.reason())
+            }
         };
         if side == HEAD { ComparisonError::Head(how, reason) } else { ComparisonError::Base(how, reason) }
     }

@@ -109,7 +109,12 @@ pub(crate) fn decide(all: &[MeasuredRounds], plan: &SamplingPlan) -> Vec<PairedR
         // A side that failed or violated safety must not pass on its earlier rounds.
         let broke_off = matches!(
             rounds.failed,
-            Some(ComparisonError::Base(..) | ComparisonError::Head(..) | ComparisonError::Stalls)
+            Some(
+                ComparisonError::Base(..)
+                    | ComparisonError::Head(..)
+                    | ComparisonError::Killed(_)
+                    | ComparisonError::Stalls
+            )
         );
         if !broke_off || judged.verdict == FindingVerdict::Regressed {
             result.metrics.insert(quantity.metric, judged);

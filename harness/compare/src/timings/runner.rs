@@ -126,7 +126,7 @@ fn run_until_decided<'a>(
             let round = blocks.round_on(core, number, &order(SIDES, number, plan.seed))?;
             blocks.require_answers(&round[BASE].block, plan).map(|()| round)
         };
-        match blocks.and_then(measure) {
+        match blocks.and_then(|blocks| again_after_a_stall(|| measure(blocks))) {
             Ok(round) => {
                 one.skipped_seeds = 0;
                 rounds.record(round);
@@ -234,11 +234,12 @@ impl<'a> CalibratedBlocks<'a> {
         };
         let mut blocks = of(MIN_COMMITS);
         for commits in PILOT_COMMITS.into_iter().filter(|_| matches!(kind, LoadKind::Closed { .. })) {
-            let pilot = of(commits).pilot()?;
-            // The head runs once even so, because it may fail or violate a guarantee.
-            of(commits)
-                .require_answers(&pilot, plan)
-                .or_else(|stalls| of(commits).round(&[HEAD]).and(Err(stalls)))?;
+            let pilot = again_after_a_stall(|| {
+                let pilot = of(commits).pilot()?;
+                // The head runs even so, because it may fail or violate a guarantee.
+                let of_head = |stalls| of(commits).round(&[HEAD]).and(Err(stalls));
+                of(commits).require_answers(&pilot, plan).or_else(of_head).map(|()| pilot)
+            })?;
             let per_s = pilot.throughput_per_s;
             blocks = of(((per_s * seconds) as u64).max(MIN_COMMITS));
             if commits as f64 / per_s > MIN_PILOT_TIME.as_secs_f64() {
@@ -333,6 +334,14 @@ impl<'a> CalibratedBlocks<'a> {
         }
         let block = RowBlock { burn, ..spec.block_request(setup, self.load) };
         ask(program, &ChildRequest::Block(Box::new(block)), ROW_BLOCK_TIMEOUT)
+    }
+}
+
+/// Repeats a measurement in which the base seems to stall, because a pause of the machine looks the same.
+fn again_after_a_stall<T>(measure: impl Fn() -> Result<T, ComparisonError>) -> Result<T, ComparisonError> {
+    match measure() {
+        Err(ComparisonError::Stalls) => measure(),
+        measured => measured,
     }
 }
 
@@ -456,10 +465,13 @@ mod tests {
     fn a_loop_is_given_up_only_if_the_base_waits_for_timeouts() {
         let folder = tempfile::tempdir().unwrap();
         let stalls = "ANSWER 1000 | sed s/:9/:2/";
+        let paused = folder.path().join("has-paused").display().to_string();
+        let pauses = format!("if [ -e {paused} ]; then ANSWER 1000; else touch {paused}; {stalls}; fi");
         let comparisons = [
             ("base", [stalls, "ANSWER 1000"]),
             ("head", ["ANSWER 1000", stalls]),
             ("unsafe", [stalls, "exit 6"]),
+            ("pause", [&pauses, "ANSWER 1000"]),
         ]
         .map(|(name, scripts)| PairedComparison {
             load: ComparisonLoad::Saturated(1),
@@ -468,6 +480,7 @@ mod tests {
         let results = run_comparisons(&comparisons, &plan(), |_| ());
         assert_eq!([&results[0].failure, &results[1].failure], [&Some(ComparisonError::Stalls), &None]);
         assert!(matches!(results[2].failure, Some(ComparisonError::Head(SideFailure::Unsafe, _))));
+        assert_eq!(results[3].failure, None);
     }
 
     #[test]

@@ -127,6 +127,12 @@ fn run_tiers(
     }
     gate.note_rules_without_effect(&tiers);
     let (mut advice, acceptance) = gate.accepted.advice(&tiers, &names);
+    let has_all_costs =
+        [Tier::Exact, Tier::Instructions, Tier::Paired].iter().all(|tier| options.tiers.contains(tier));
+    let has_loss = tiers.iter().flat_map(|tier| &tier.findings).any(Finding::is_blocking_loss);
+    if !has_all_costs && has_loss && acceptance.is_some() {
+        advice.push("An entry covers only the tiers that ran, so take it from a run without `--tier` if CI runs them all.".into());
+    }
     let folder = gate.sides.folder_of_commands();
     advice.extend(
         folder.iter().map(|folder| format!("The paths and the other commands above start at {folder}.")),

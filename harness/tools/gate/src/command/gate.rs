@@ -1,5 +1,6 @@
 //! `consensus-bench gate`, and `compare` for programs and protocols. Both give a verdict on a change and an exit code.
 
+use std::borrow::Cow;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use clap::Args;
 use clap::builder::{EnumValueParser, StringValueParser};
 use consensus_bench_command::typed_command;
 use consensus_bench_compare::benchmark::{COMMIT, split_row};
-use consensus_bench_compare::verdict::{Demands, Fact, Objection, Report, Tier};
+use consensus_bench_compare::verdict::{Demands, Fact, Finding, Objection, Omission, Report, Tier};
 use consensus_bench_compare::view;
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::machine;
@@ -262,7 +263,14 @@ impl Judging {
             ));
         }
         let choice = chosen.choice(suite)?;
-        self.report(suite, |options, progress| compare_protocols([base, head], options, &choice, progress))
+        let mut report = self
+            .report(suite, |options, progress| compare_protocols([base, head], options, &choice, progress))?;
+        let [of_base, of_head] = [base, head].map(|one| one.protocol.promise());
+        if of_base != of_head {
+            let [base, head] = [&base.name, &head.name];
+            report.notes.push(format!("Their guarantees differ. {base}: {of_base}. {head}: {of_head}."));
+        }
+        Ok(report)
     }
 
     /// Runs a comparison, and adds the notes on the rules that it can't obey.
@@ -303,11 +311,14 @@ impl Judging {
         Demands { fails_on_regression, is_strict: self.strict }
     }
 
-    /// Writes the files that `--write` names. One that can't be written does not prevent the others.
-    fn write_files(&self, report: &Report) {
-        for output in &self.write {
-            write(report, output.format, &output.path).unwrap_or_else(report_error);
-        }
+    /// Writes the files that `--write` names, and returns a finding for each that can't be written.
+    fn write_files(&self, report: &Report) -> Vec<Finding> {
+        let failure = |output: &OutputFile| {
+            let error = write(report, output.format, &output.path).err()?;
+            report_error(&error);
+            Some(Finding::omitted("--write", Omission::Error, "a file of the report can't be written"))
+        };
+        self.write.iter().filter_map(failure).collect()
     }
 
     /// Writes the page that has what the screen leaves out.
@@ -329,7 +340,14 @@ impl Judging {
         if report.has(Objection::Violation) {
             record_violation();
         }
-        self.write_files(report);
+        let unwritten = self.write_files(report);
+        let mut report = Cow::Borrowed(report);
+        if !unwritten.is_empty()
+            && let Some(tier) = report.to_mut().tiers.first_mut()
+        {
+            tier.findings.extend(unwritten);
+        }
+        let report = &*report;
         let is_detailed = self.verbose && self.format == OutputFormat::Text;
         let printed = printed.or_else(|| is_detailed.then(|| view::full_text(report)));
         match printed.map_or_else(|| render(report, self.format), Ok) {
