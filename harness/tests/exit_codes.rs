@@ -287,7 +287,7 @@ fn a_violation_outlasts_unwritable_files() {
         "gate --tier safety --protocol primary-backup --write json=/dev/full",
         Trouble::Nothing,
         1,
-        &["Passed", unwritten],
+        &["No verdict", unwritten],
     );
 }
 
