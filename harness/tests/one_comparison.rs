@@ -393,7 +393,7 @@ fn no_command_passes_if_a_step_fails() {
         check(&format!("a child is killed in `{request}`"), plain);
     }
     fs::remove_file(at.path(KILL_FILE)).unwrap();
-    check("no room", r#"trap '' XFSZ; ulimit -f 1000; exec "$@""#);
+    check("no room", r#"trap '' XFSZ; ulimit -f 100; exec "$@""#);
     let read_only =
         r#"exec unshare -rm sh -c 'mount --bind -o ro target/home target/home && exec "$@"' sh "$@""#;
     if at.command("sh").args(["-c", read_only, "sh", "true"]).output().unwrap().status.success() {

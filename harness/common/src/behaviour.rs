@@ -13,10 +13,10 @@ pub struct UnknownBehaviour {
 
 /// Returns the behaviour with this name.
 pub fn named(name: &str) -> Result<Behaviour, UnknownBehaviour> {
-    let mut all = Behaviour::LIES.into_iter().chain([Behaviour::Honest]);
+    let mut all = Behaviour::ALL_LIES.into_iter().chain([Behaviour::Honest]);
     all.find(|behaviour| behaviour.name() == name).ok_or_else(|| UnknownBehaviour {
         name: name.into(),
-        known: Behaviour::LIES.map(Behaviour::name).join(", "),
+        known: Behaviour::ALL_LIES.map(Behaviour::name).join(", "),
     })
 }
 
@@ -26,7 +26,7 @@ mod tests {
 
     #[test]
     fn every_behaviour_is_found_by_its_name() {
-        for behaviour in Behaviour::LIES {
+        for behaviour in Behaviour::ALL_LIES {
             assert_eq!(named(behaviour.name()).unwrap(), behaviour);
         }
         let refused = named("lazy").unwrap_err().to_string();

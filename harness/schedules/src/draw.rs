@@ -127,7 +127,7 @@ fn byzantine_events(plan: &ScheduleParameters) -> Vec<TimedEvent> {
     for &replica in replicas.iter().take(plan.liars) {
         let turns = random.random_range(1..=4u64);
         for turn in 0..turns {
-            let Some(&behaviour) = pick_behaviour(plan.behaviours, &mut random) else { continue };
+            let Some(behaviour) = pick_behaviour(plan.behaviours, &mut random) else { continue };
             // The first behaviour starts early, so that most of the run has a Byzantine replica.
             let latest = if turn == 0 { plan.horizon_ms * 100 } else { plan.horizon_ms * 1_000 };
             let at_us = random.random_range(0..latest.max(1));
@@ -168,9 +168,10 @@ fn disk_events(plan: &ScheduleParameters) -> Vec<TimedEvent> {
     events
 }
 
-fn pick_behaviour<'a>(behaviours: &'a [Behaviour], random: &mut ChaCha8Rng) -> Option<&'a Behaviour> {
-    let most = behaviours.len().checked_sub(1)?;
-    behaviours.get(random.random_range(0..=most))
+fn pick_behaviour(behaviours: &[Behaviour], random: &mut ChaCha8Rng) -> Option<Behaviour> {
+    let mut usual = behaviours.iter().copied().filter(|&one| one != Behaviour::Forge);
+    let most = usual.clone().count().checked_sub(1)?;
+    usual.nth(random.random_range(0..=most))
 }
 
 /// The state of a schedule that is being drawn.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use consensus_bench_common::behaviour;
 use consensus_bench_common::escape::quoted;
-use protocol_core::{Fault, ReplicaId, View};
+use protocol_core::{Behaviour, Fault, ReplicaId, View};
 
 use super::case::Case;
 use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
@@ -19,9 +19,10 @@ use super::schedule::{
 use super::situation::{LEADER_SENTENCE, MAX_SITUATIONS, NO_LEADER_SENTENCE, Situation};
 use super::strike::{Strike, StrikeFault, Trigger};
 
-/// The latest format. Format 2 adds situations, and format 3 the restart of all replicas. A file is written in the first
+/// The latest format. Format 2 adds situations, format 3 the restart of all replicas, and format 4 the behaviour
+/// `forge`. A file is written in the first
 /// format that can express it.
-const LATEST_FORMAT: u64 = 3;
+const LATEST_FORMAT: u64 = 4;
 const VARIED_SENTENCE: &str = "clients are beside the replicas";
 const MAX_REPLICAS: f64 = 1_000.0;
 /// A day, as for `--horizon`.
@@ -37,8 +38,13 @@ impl Case {
         let Schedule { seed, replicas, fsync_us, horizon_us, .. } = self.schedule;
         let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.schedule.conditions;
         let ms = |us: u64| format!("{:.3} ms", us as f64 / 1e3);
-        let format = if self.schedule.restarts_all() {
+        let forges = |timed: &TimedEvent| {
+            matches!(timed.event, ScheduleEvent::Fault(Fault::Corrupt(_, Behaviour::Forge)))
+        };
+        let format = if self.schedule.events.iter().any(forges) {
             LATEST_FORMAT
+        } else if self.schedule.restarts_all() {
+            3
         } else {
             1 + u64::from(!self.situations.is_empty())
         };
@@ -370,8 +376,6 @@ fn check_replica_id(number: f64, replicas: usize) -> Result<ReplicaId, String> {
 
 #[cfg(test)]
 mod tests {
-    use protocol_core::Behaviour;
-
     use super::*;
     use crate::ScheduleParameters;
 
@@ -466,8 +470,8 @@ mod tests {
             ("5 ms", "-5 ms", "write a number from 0"),
             ("5 ms", "5 s", "unknown sentence"),
             ("5 ms", "50 ms", "its step at 50 ms comes after `all faults end`"),
-            ("format 1", "format 4", "this program reads the formats 1 to 3"),
-            ("format 1", "{}", "a schedule begins with `format 3`"),
+            ("format 1", "format 5", "this program reads the formats 1 to 4"),
+            ("format 1", "{}", "a schedule begins with `format 4`"),
             (
                 "replicas 3",
                 "replicas 3\nreplicas 5",

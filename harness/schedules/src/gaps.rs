@@ -40,7 +40,15 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
         (!has_faults).then(|| "crashes, power failures and cut links, because it tolerates no fault".into());
     let power = (has_faults && !protocol.survives_power_failure())
         .then(|| "power failures, because it guarantees nothing about them".into());
-    faults.into_iter().chain(power).chain(lacking.map(|(_, what)| what.into())).chain(memory).collect()
+    let restarts =
+        descriptor.particulars.never_restarts.then(|| "restarts, which the adapter rules out".into());
+    faults
+        .into_iter()
+        .chain(power)
+        .chain(restarts)
+        .chain(lacking.map(|(_, what)| what.into()))
+        .chain(memory)
+        .collect()
 }
 
 /// Returns whether the replicas show their inner state, or are of a family that has no inner invariants.

@@ -20,7 +20,7 @@ use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::history::EntryKind;
 use super::invariants::Invariants;
 use super::memory;
-use super::operator::Operator;
+use super::operator::{Operator, OperatorTask};
 use super::outcome::{ExploreError, Outcome, Promise};
 use super::panics;
 use super::schedule::{Ending, Schedule};
@@ -153,6 +153,8 @@ struct ScheduleRun<'a> {
     /// The replicas that held the last write that was on too few disks.
     suspect_holders: Option<Vec<ReplicaId>>,
     run_states: Vec<RunState>,
+    /// The number of replicas that may still crash, if none of them restarts.
+    crashes_left: Option<usize>,
     /// Whether each replica's disk was ever made to fail a flush.
     may_stop: Vec<bool>,
     submitted: u64,
@@ -206,7 +208,9 @@ impl<'a> ScheduleRun<'a> {
             strikes: variation.map(|_| StrikeQueue::new(&schedule.strikes)),
             observe_interval: if schedule.strikes.is_empty() { OBSERVE_INTERVAL } else { delay },
             min_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
-            durability_tests_left: if variation.is_some_and(|one| one.tests_durability) {
+            durability_tests_left: if variation.is_some_and(|one| one.tests_durability)
+                && !descriptor.particulars.never_restarts
+            {
                 MAX_DURABILITY_TESTS
             } else {
                 0
@@ -216,6 +220,9 @@ impl<'a> ScheduleRun<'a> {
             operator: Operator::new(schedule.replicas),
             members: ReplicaId::all(schedule.replicas).collect(),
             run_states: vec![RunState::Running; schedule.replicas],
+            crashes_left: descriptor.particulars.never_restarts.then(|| {
+                (descriptor.tolerates)(schedule.replicas, settings).saturating_sub(schedule.byzantine().len())
+            }),
             may_stop: vec![false; schedule.replicas],
             submitted: 0,
             acknowledged: IdSet::default(),
@@ -320,7 +327,9 @@ impl<'a> ScheduleRun<'a> {
         }
         let due = strikes.poll(at, now);
         // If the simulation cannot drop messages, the rest of the strike still applies.
-        if let Some(id) = due.silenced.filter(|&id| self.simulation.act(Action::LoseMessages(id)).is_ok()) {
+        if let Some(id) = due.silenced.filter(|&id| {
+            self.crashes_left.is_none() && self.simulation.act(Action::LoseMessages(id)).is_ok()
+        }) {
             self.watch.record(at, || EntryKind::MessagesDropped(id));
         }
         due.events.into_iter().try_for_each(|event| self.apply_event(event))
@@ -346,7 +355,9 @@ impl<'a> ScheduleRun<'a> {
 
     fn apply_event(&mut self, event: ScheduleEvent) -> Result<(), ExploreError> {
         let before = Situation::from_observation(&self.observe(), self.acknowledged.len());
-        if matches!(event, ScheduleEvent::Fault(fault) if !self.applies(fault)) {
+        if matches!(event, ScheduleEvent::Fault(fault) if !self.applies(fault))
+            || !self.admits_without_restarts(event)
+        {
             return Ok(());
         }
         self.watch.record_event(self.simulation.now(), event, before);
@@ -361,6 +372,18 @@ impl<'a> ScheduleRun<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether an event leaves enough members running if none of them restarts, and counts a crash.
+    fn admits_without_restarts(&mut self, event: ScheduleEvent) -> bool {
+        let Some(left) = &mut self.crashes_left else { return true };
+        match event {
+            ScheduleEvent::Fault(Fault::Crash(_)) => std::mem::replace(left, left.saturating_sub(1)) > 0,
+            ScheduleEvent::Fault(Fault::Restart(_))
+            | ScheduleEvent::Task(OperatorTask::Remove, _)
+            | ScheduleEvent::Disk(_, DiskCondition::Failing | DiskCondition::FailingOnce) => false,
+            _ => true,
+        }
     }
 
     /// Returns whether the replica's state allows this fault. Other faults are ignored, because shrinking may remove

@@ -4,7 +4,9 @@
 //!
 //! They are a series of their own, so that the seeds of varied schedules keep their meaning.
 
-use protocol_core::{Change, FaultModel, Operation, Protocol, ReplicaId, Settings, StorageSpec};
+use protocol_core::{
+    Behaviour, Change, Fault, FaultModel, Operation, Protocol, ReplicaId, Settings, StorageSpec, Tunable,
+};
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -30,6 +32,20 @@ const LONG_CUT_US: u64 = 900_000;
 
 pub(super) fn is_long_run(seed: u64) -> bool {
     seed % ONE_LONG_RUN_IN == FIRST_LONG_RUN
+}
+
+/// Returns the two rare settings that a seed has in any case. The first seeds have every pair of values once, and later ones none.
+fn pair_of(rare: &[(Tunable, &[f64])], seed: u64) -> Vec<(String, f64)> {
+    let all: Vec<(&str, f64)> =
+        rare.iter().flat_map(|(tunable, values)| values.iter().map(|&value| (tunable.name, value))).collect();
+    let pairs = (0..all.len()).flat_map(|first| all[..first].iter().zip(std::iter::repeat(&all[first])));
+    let mut pairs = pairs.filter(|(one, other)| one.0 != other.0);
+    let index = seed - u64::from(seed > FIRST_LONG_RUN);
+    let pair = usize::try_from(index).ok().and_then(|index| pairs.nth(index));
+    pair.into_iter()
+        .flat_map(|(one, other)| [one, other])
+        .map(|&(name, value)| (name.into(), value))
+        .collect()
 }
 
 impl Schedule {
@@ -72,6 +88,7 @@ impl Schedule {
             let value = values.choose(&mut random).filter(|_| random.random_bool(0.5));
             drawn.extend(value.map(|&value| (tunable.name.into(), value)));
         }
+        drawn.extend(pair_of(protocol.rare_settings(), seed));
         let can_keep_learners = descriptor.lists(&Change::LASTING_LEARNERS) && schedule.replicas > MIN_VOTERS;
         if can_keep_learners && random.random_bool(0.4) {
             drawn.insert(Change::LASTING_LEARNERS.name.into(), 1.0);
@@ -81,6 +98,13 @@ impl Schedule {
                 drawn.insert(Operation::READ_PERCENT_OF_LOG.name.into(), 50.0);
                 drawn.remove(Operation::LOG_READS.name);
                 schedule.outlast_elections();
+            }
+        }
+        if descriptor.particulars.behaviours.contains(&Behaviour::Forge) && random.random_bool(0.5) {
+            for timed in &mut schedule.events {
+                if let ScheduleEvent::Fault(Fault::Corrupt(_, behaviour)) = &mut timed.event {
+                    *behaviour = Behaviour::Forge;
+                }
             }
         }
         drawn.retain(|name, _| !settings.values().contains_key(name));
@@ -114,5 +138,22 @@ impl Schedule {
             let wait_us = if index == 0 { 2 * LEARNERS_FROM_US } else { LONG_CUT_US };
             *strike = Strike { wait_us, trigger: Trigger::Commit, lasts_us: Some(LONG_CUT_US), ..*strike };
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn the_first_seeds_that_are_no_long_run_have_every_pair_of_rare_values() {
+        let values: &[f64] = &[1.0, 2.0, 3.0, 4.0, 5.0, 6.0];
+        let rare = ["a", "b", "c"].map(|name| (Tunable::linear(name, (0.0, 9.0), 0.0), values));
+        let seeds = (0..).filter(|&seed| !is_long_run(seed)).take(3 * 36);
+        let pairs: BTreeSet<String> = seeds.map(|seed| format!("{:?}", pair_of(&rare, seed))).collect();
+        assert!(pairs.len() == 3 * 36 && !pairs.contains("[]"), "{pairs:?}");
+        assert_eq!(pair_of(&rare, 3 * 36 + 1), []);
     }
 }

@@ -22,10 +22,12 @@ pub enum Behaviour {
     Replay,
     /// The replica sends to only some peers, just enough to keep following the protocol itself.
     SelectiveSending,
+    /// The replica changes fields of its messages, and sends both versions to each peer. Only wide schedules draw this.
+    Forge,
 }
 
 impl Behaviour {
-    /// All behaviours except the honest one.
+    /// The behaviours of scenarios and of plain schedules.
     pub const LIES: [Behaviour; 7] = [
         Behaviour::Silent,
         Behaviour::Slow,
@@ -35,6 +37,12 @@ impl Behaviour {
         Behaviour::Replay,
         Behaviour::SelectiveSending,
     ];
+
+    /// All behaviours except the honest one.
+    pub const ALL_LIES: [Behaviour; 8] = {
+        let [a, b, c, d, e, f, g] = Behaviour::LIES;
+        [a, b, c, d, e, f, g, Behaviour::Forge]
+    };
 
     /// Returns the name used in files and tables.
     pub fn name(self) -> &'static str {
@@ -47,6 +55,7 @@ impl Behaviour {
             Behaviour::LyingViewChange => "lying_view_change",
             Behaviour::Replay => "replay",
             Behaviour::SelectiveSending => "selective_sending",
+            Behaviour::Forge => "forge",
         }
     }
 }

@@ -24,6 +24,12 @@ pub trait Corruptible: Replica {
     /// Returns a message that hides or invents events of earlier views, with the best proofs that this replica can
     /// create. Returns `None` if `message` is not about earlier views.
     fn rewrite_history(&self, message: &Self::Message) -> Option<Self::Message>;
+
+    /// Returns the message with a changed field, such as another round, and the best proofs that this replica can create.
+    /// `choice` is an arbitrary number that selects the change. The default [contradicts](Corruptible::contradict) it.
+    fn forge(&self, message: &Self::Message, _choice: u64) -> Option<Self::Message> {
+        self.contradict(message)
+    }
 }
 
 /// The number of messages that a Byzantine replica keeps for replaying.
@@ -85,6 +91,12 @@ impl<R: Corruptible> Byzantine<R> {
                 effects.send(to, self.core.rewrite_history(&message).unwrap_or(message));
             }
             Behaviour::Replay => self.send_with_replay(to, message, effects),
+            Behaviour::Forge => {
+                // All peers of one round get the same forgery, and half of them get it first.
+                let mut both = [self.core.forge(&message, now.0 / 1_000), Some(message)];
+                both.rotate_left(to.index() % 2);
+                both.into_iter().flatten().for_each(|version| effects.send(to, version));
+            }
             Behaviour::SelectiveSending => {
                 // Send only to the next replicas in the ring. They are fewer than half of the cluster, so no quorum is
                 // reached.
@@ -263,6 +275,17 @@ mod tests {
             (Behaviour::CorruptSignatures, to_all("spoilt")),
             (Behaviour::LyingViewChange, to_all("history")),
             (Behaviour::SelectiveSending, vec![(1, "true", 1)]),
+            (
+                Behaviour::Forge,
+                vec![
+                    (1, "true", 1),
+                    (1, "other", 1),
+                    (2, "other", 1),
+                    (2, "true", 1),
+                    (3, "true", 1),
+                    (3, "other", 1),
+                ],
+            ),
         ] {
             let said = run_round(&mut corrupted(behaviour), 1, Input::Timer(TimerId(0)));
             assert_eq!(words(&said), expected, "{behaviour:?}");

@@ -130,6 +130,9 @@ pub struct Particulars {
     /// Whether a replica may restart without its earlier state, because the protocol guarantees no durability. An
     /// example is gossip without a log.
     pub forgets_safely: bool,
+    /// Whether a replica that has crashed never returns, as in a library without recovery. Schedules then crash only as many as
+    /// may fail, and leave them down. Checks, workloads and events that need a restart are not tried.
+    pub never_restarts: bool,
     /// Whether two runs of one program differ in their allocations, for example because the order of a hash table with a
     /// random seed decides what the library does. Allocations and the held heap are then not counted.
     pub heap_varies: bool,

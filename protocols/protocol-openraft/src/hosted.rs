@@ -36,6 +36,7 @@ pub(crate) struct Hosted {
     commands: mpsc::UnboundedSender<Vec<Command>>,
     reads: Reads,
     changes: ChangeExecutor,
+    sees_refusals: bool,
     server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
     data: WatchReceiverOf<TypeConfig, RaftDataMetrics<TypeConfig>>,
 }
@@ -97,7 +98,8 @@ impl Hosted {
         let server = raft.server_metrics();
         let data = raft.data_metrics();
         let reads = Reads::from_settings(&setup.settings);
-        Ok(Hosted { port, raft, endpoint, log, commands, reads, changes, server, data })
+        let sees_refusals = setup.settings.get(&crate::REFUSALS) == 1.0;
+        Ok(Hosted { port, raft, endpoint, log, commands, reads, changes, sees_refusals, server, data })
     }
 }
 
@@ -114,6 +116,12 @@ impl Library for Hosted {
 
     fn receive(&mut self, from: ReplicaId, message: Rpc) {
         self.endpoint.receive(from, message);
+    }
+
+    fn link(&mut self, peer: ReplicaId, is_up: bool) {
+        if self.sees_refusals {
+            self.endpoint.set_refusing(peer, !is_up);
+        }
     }
 
     fn read(&mut self, mut reads: Vec<Command>) -> Vec<Command> {

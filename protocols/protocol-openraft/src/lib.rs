@@ -70,6 +70,11 @@ const KEPT_ENTRIES: Tunable = Tunable::linear("kept_entries", (0.0, 1e9), 1000.0
 const PROMPT_STEP_DOWN: Tunable = Tunable::flag("prompt_step_down_flag", false)
     .about("1: a leader that was removed hands over at once; 0: after the library's 150 ms")
     .trades("whether followers hear from the old leader that its removal is committed");
+const REFUSALS: Tunable = Tunable::flag("refusals_flag", false)
+    .about(
+        "1: in virtual time, a call to a peer whose link is down fails with a network error; 0: it times out",
+    )
+    .trades("which errors the library gets from its transport");
 const PRE_VOTE: Tunable = Tunable { default: 0.0, ..Timing::PRE_VOTE };
 const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", false)
     .about("1: a leader cut off from a majority stops its heartbeats, so that the others can elect a new one")
@@ -131,6 +136,7 @@ impl Protocol for Openraft {
                 Application::DELAY,
                 CHECK_QUORUM,
                 CLIENT_WRITE,
+                REFUSALS,
             ],
             constraints: &[Timing::WHOLE_HEARTBEAT, LEASE, Timing::SPREAD_ELECTIONS],
             ..Descriptor::new("openraft", Family::Raft)
@@ -149,6 +155,7 @@ impl Protocol for Openraft {
             (KEPT_ENTRIES, &[0.0, 3.0]),
             (PROMPT_STEP_DOWN, &[1.0]),
             (CHECK_QUORUM, &[1.0]),
+            (REFUSALS, &[1.0]),
         ]
     }
 

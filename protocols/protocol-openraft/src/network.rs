@@ -32,6 +32,9 @@ use crate::types::{Answer, LogId, Question, Raft, Rpc, Snapshot, TypeConfig};
 /// The lowest assumed rate at which a follower saves a snapshot. The follower responds only after saving it.
 const SLOW_DISK_BYTES_PER_S: u64 = 10_000_000;
 
+/// The time that a refusal takes to arrive.
+const REFUSAL_TIME: Duration = Duration::from_millis(1);
+
 pub(crate) type CallError = RPCError<TypeConfig>;
 
 /// The transport settings for the library's RPCs, which all replicas share.
@@ -70,6 +73,8 @@ pub(crate) struct Endpoint {
     pub(crate) sent: Arc<EntryTimes<LogId>>,
     /// The followers whose latest stream has timed out without any response.
     pub(crate) silent: Mutex<BTreeSet<ReplicaId>>,
+    /// The peers that refuse connections.
+    refusing: Mutex<BTreeSet<ReplicaId>>,
     open: AtomicBool,
     asked: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
     outgoing: Mutex<BTreeMap<u64, mpsc::UnboundedSender<Reply>>>,
@@ -94,6 +99,7 @@ impl Endpoint {
             raft: OnceLock::new(),
             sent: Arc::default(),
             silent: Mutex::default(),
+            refusing: Mutex::default(),
             open: AtomicBool::new(true),
             asked: Mutex::default(),
             outgoing: Mutex::default(),
@@ -104,6 +110,16 @@ impl Endpoint {
     /// Starts passing incoming calls to this replica.
     pub(crate) fn serve_with(&self, raft: Raft) {
         self.raft.set(raft).ok();
+    }
+
+    /// Makes calls to a peer fail, or succeed again.
+    pub(crate) fn set_refusing(&self, peer: ReplicaId, refuses: bool) {
+        let mut refusing = locked(&self.refusing);
+        if refuses {
+            refusing.insert(peer)
+        } else {
+            refusing.remove(&peer)
+        };
     }
 
     /// Stops sending, and discards all pending calls, streams and queued messages.
@@ -304,6 +320,10 @@ impl Link {
         expected: impl FnOnce(Answer) -> Option<T>,
     ) -> Result<T, CallError> {
         let endpoint = &self.endpoint;
+        if locked(&endpoint.refusing).contains(&self.to) {
+            GatedRuntime::sleep(REFUSAL_TIME).await;
+            return Err(NetworkError::from_string("the connection is refused").into());
+        }
         let number = endpoint.next_number();
         let (asker, answer) = oneshot::channel();
         locked(&endpoint.asked).insert(number, asker);

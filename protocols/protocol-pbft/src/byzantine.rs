@@ -104,6 +104,24 @@ impl Corruptible for PbftReplica {
         self.authenticate_replacement(message, body)
     }
 
+    fn forge(&self, message: &PbftMessage, choice: u64) -> Option<PbftMessage> {
+        let (views, seqs) = match choice % 3 {
+            0 => (1, 0),
+            1 => (0, 1),
+            _ => return self.contradict(message),
+        };
+        let later = |vote: &Vote| Vote { view: vote.view + views, seq: vote.seq + seqs, ..*vote };
+        let body = match &message.body {
+            Body::PrePrepare { view, seq, batch } => {
+                Body::PrePrepare { view: view + views, seq: seq + seqs, batch: batch.clone() }
+            }
+            Body::Prepare(vote) => Body::Prepare(later(vote)),
+            Body::Commit(vote) => Body::Commit(later(vote)),
+            _ => return self.contradict(message),
+        };
+        self.authenticate_replacement(message, body)
+    }
+
     fn spoil(&self, message: &PbftMessage) -> Option<PbftMessage> {
         let spoilt = |signature: &Signature| {
             let mut bytes = signature.to_bytes();

@@ -137,7 +137,7 @@ impl Protocol for Pbft {
             },
             constraints: CONSTRAINTS,
             particulars: Particulars {
-                behaviours: &Behaviour::LIES,
+                behaviours: &Behaviour::ALL_LIES,
                 // Quorums of 2f + 1 are correct only for these sizes.
                 sizes: Some(SizeRule { rule: "n = 3f + 1", fits: |replicas| replicas % 3 == 1 }),
                 ..Particulars::default()

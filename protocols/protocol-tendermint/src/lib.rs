@@ -158,7 +158,7 @@ impl Protocol for Tendermint {
                 Timing::SPREAD_ELECTIONS,
             ],
             particulars: Particulars {
-                behaviours: &Behaviour::LIES,
+                behaviours: &Behaviour::ALL_LIES,
                 sizes: Some(SizeRule {
                     rule: "n ≥ 3f + 1 for f Byzantine replicas",
                     fits: |replicas| replicas >= MIN_REPLICAS,

@@ -104,6 +104,25 @@ impl Corruptible for TendermintReplica {
         }
     }
 
+    fn forge(&self, message: &TendermintMessage, choice: u64) -> Option<TendermintMessage> {
+        match (message, choice % 3) {
+            (TendermintMessage::Vote(SignedVote { message: vote, .. }), 0) if self.is_own(vote.voter) => {
+                Some(self.signed_vote(Vote { round: vote.round.increment(), ..*vote }))
+            }
+            (TendermintMessage::Vote(SignedVote { message: vote, .. }), 1) if self.is_own(vote.voter) => {
+                let batch = NilOrVal::Val(BatchId([choice as u8; BatchId::BYTES]));
+                Some(self.signed_vote(Vote { batch, ..*vote }))
+            }
+            // It claims a quorum of prevotes from its own round.
+            (TendermintMessage::Proposal(SignedProposal { message: proposal, .. }), 0 | 1)
+                if self.is_own(proposal.proposer) =>
+            {
+                Some(self.signed_proposal(Proposal { pol_round: proposal.round, ..proposal.clone() }))
+            }
+            _ => self.contradict(message),
+        }
+    }
+
     fn spoil(&self, message: &TendermintMessage) -> Option<TendermintMessage> {
         Some(match message {
             TendermintMessage::Vote(vote) => TendermintMessage::Vote(with_corrupt_proof(vote)),

@@ -6,6 +6,7 @@ mod precision;
 mod programs;
 mod pull_request;
 mod report;
+mod schedules;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -48,6 +49,10 @@ fn run(study: &str, tree: &Path, work: &Path, operands: &[String]) -> Result<Exi
         ("precision", names) => {
             let changes = select(Change::of_costs(tree)?, names)?;
             precision::judge_all(&mut Builder::new(tree, work, &changes)?, work, &changes)
+        }
+        ("schedules", names) => {
+            let bugs = select(Change::bugs(tree)?, names)?;
+            schedules::replay_all(&mut Builder::new(tree, work, &bugs)?, tree, &bugs)?
         }
         ("programs", names) => {
             let mut changes = Change::of_costs(tree)?;

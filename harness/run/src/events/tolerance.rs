@@ -3,7 +3,7 @@
 
 use consensus_bench_common::control::bears_faults;
 use consensus_bench_data::scenario::{Clock, Episode, Event, EventKind, FaultKind, FaultTarget};
-use protocol_core::{Descriptor, FaultModel, Order, Quorums, Settings};
+use protocol_core::{Action, Descriptor, Fault, FaultModel, Order, Quorums, ReplicaId, Settings};
 
 use crate::reading::{is_read_only, writes_nothing};
 
@@ -110,6 +110,13 @@ impl<'a> Tolerance<'a> {
         if is_idle && (self.episode.faults().any(needs_writes) || self.episode.state_bytes().is_some()) {
             return Some("all requests are reads, so nothing reaches a log: lower the share of reads");
         }
+        let keeps_all_running = |event: &Event| {
+            matches!(event.kind, EventKind::Fault(_) | EventKind::ClockJump)
+                && !matches!(event.on_replica(ReplicaId(0)), Some(Action::Fault(Fault::Crash(_))))
+        };
+        if self.protocol.particulars.never_restarts && !self.episode.events.iter().all(keeps_all_running) {
+            return Some("its replicas never restart, and the event may need that");
+        }
         self.episode.faults().find_map(|event| self.meaningless_fault_reason(event))
     }
 
@@ -187,6 +194,17 @@ pub(super) mod tests {
                 tolerated,
                 "{events}"
             );
+        }
+    }
+
+    #[test]
+    fn replicas_that_never_restart_get_no_crash() {
+        for (kind, is_refused) in [("crash", true), ("pause", false)] {
+            let episode = episode("fault", &format!("{{ kind = '{kind}', target = 'follower' }}"));
+            let mut protocol = registers(LEADER_MAJORITY);
+            protocol.particulars.never_restarts = true;
+            let reason = Tolerance::new(&episode, protocol, Settings::default(), true).meaningless_reason();
+            assert_eq!(reason.is_some(), is_refused, "{kind}: {reason:?}");
         }
     }
 

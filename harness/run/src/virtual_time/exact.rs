@@ -133,7 +133,11 @@ impl Combination<'_> {
         let catches_up = !self.plan.recovery && descriptor.order == Order::Total;
         let caught_up_ns = catches_up.then(|| catch_up(&mut clients)).flatten();
         let recovery_ns = if recovers && !spreads { Some(recover(&mut clients)?) } else { None };
-        let churn = if recovers && spreads { Some(clients.churn(self.replicas)?) } else { None };
+        let churn = if recovers && spreads && !descriptor.particulars.never_restarts {
+            Some(clients.churn(self.replicas)?)
+        } else {
+            None
+        };
         let record = ExactRecord {
             latencies: &counted.latencies,
             before: &before,

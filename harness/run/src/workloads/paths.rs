@@ -146,7 +146,7 @@ pub static PATHS: [CodePath; 36] = [
         ..path(
             "member_change",
             "a member is removed and added again",
-            |job| can_change_members(&*job.protocol),
+            |job| can_change_members(&*job.protocol) && restarts(job),
             member_change,
         )
     },
@@ -159,7 +159,15 @@ pub static PATHS: [CodePath; 36] = [
         |job| survives_a_crash(job) && attack_of(&job.protocol.descriptor()).is_some(),
         attack,
     ),
-    CodePath { replicas: 8, ..path("rejoin", "a gossip member is down, and returns", is_gossip, rejoin) },
+    CodePath {
+        replicas: 8,
+        ..path(
+            "rejoin",
+            "a gossip member is down, and returns",
+            |job| is_gossip(job) && restarts(job),
+            rejoin,
+        )
+    },
     path("many_members", "gossip among 64 members", is_gossip, |script| steady(script, 48, 1))
         .with(sized::MEMBERS),
     CodePath {
@@ -232,7 +240,7 @@ pub static PATHS: [CodePath; 36] = [
         ..path(
             "dead_member",
             "a dead member is removed under load",
-            |job| can_change_members(&*job.protocol),
+            |job| can_change_members(&*job.protocol) && restarts(job),
             dead_member,
         )
     },
@@ -242,7 +250,7 @@ pub static PATHS: [CodePath; 36] = [
         ..path(
             "leave",
             "a gossip member leaves, and returns",
-            |job| job.protocol.supports(&Change::Leave),
+            |job| job.protocol.supports(&Change::Leave) && restarts(job),
             leave,
         )
     },
@@ -345,7 +353,12 @@ fn has_log(job: &Job) -> bool {
 fn survives_a_crash(job: &mut Job) -> bool {
     let descriptor = job.protocol.descriptor();
     let tolerates = |settings| (descriptor.tolerates)(job.scenario.replicas, &settings) > 0;
-    descriptor.order != Order::Set && job.checked_settings().is_ok_and(tolerates)
+    descriptor.order != Order::Set && restarts(job) && job.checked_settings().is_ok_and(tolerates)
+}
+
+/// The paths with a crash end with a restart.
+fn restarts(job: &Job) -> bool {
+    !job.protocol.descriptor().particulars.never_restarts
 }
 
 fn takes_snapshots(job: &Job) -> bool {

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use protocol_core::{CommandId, Fault, IdSet, Observation, Order, ReplicaId};
+use consensus_bench_common::control::RunState;
+use protocol_core::{CommandId, Fault, IdSet, Observation, Order, ReplicaId, ReplicaStatus};
 
 use super::{BUDGET_PERIOD, OBSERVE_INTERVAL, ScheduleRun};
 use crate::outcome::{ExploreError, Promise};
@@ -36,7 +37,9 @@ impl ScheduleRun<'_> {
         // Until a cluster has committed something, its first replica may be the only one that knows the members.
         let founder = self.acknowledged.is_empty().then_some(ReplicaId(0));
         up.sort_by_key(|id| (byzantine.contains(id), Some(*id) == founder, Some(*id) != leader));
-        let away: Vec<_> = up.drain(..may_fail.saturating_sub(byzantine.len())).collect();
+        up.retain(|id| self.crashes_left.is_none() || self.run_states[id.index()] != RunState::Down);
+        let crashes = self.crashes_left.unwrap_or(may_fail.saturating_sub(byzantine.len()));
+        let away: Vec<_> = up.drain(..crashes).collect();
         if away.is_empty() || self.order == Order::Set {
             return Ok(true);
         }
@@ -158,7 +161,9 @@ impl ScheduleRun<'_> {
 
     /// Returns whether all honest replicas of a log have applied equally many commands.
     fn is_level(&self, now: &Observation) -> bool {
-        let mut counts = now.replicas.iter().filter(|replica| !replica.corrupted).map(|one| one.delivered);
+        let is_gone = |replica: &ReplicaStatus| !replica.live && self.crashes_left.is_some();
+        let mut counts =
+            now.replicas.iter().filter(|one| !one.corrupted && !is_gone(one)).map(|one| one.delivered);
         let first = counts.next();
         self.order != Order::Total || counts.all(|count| Some(count) == first)
     }
@@ -179,7 +184,7 @@ impl ScheduleRun<'_> {
     /// Restarts all replicas at the moment at which a write is answered, if the schedule says so and nothing is wrong
     /// yet. They must then restore their logs. Returns whether the check reached a verdict.
     pub(super) fn restart_all(&mut self, schedule: &Schedule) -> Result<bool, ExploreError> {
-        if !schedule.restarts_all() || self.idle_stall.is_some() {
+        if !schedule.restarts_all() || self.crashes_left.is_some() || self.idle_stall.is_some() {
             return Ok(true);
         }
         // The restart erases what the replicas have applied.

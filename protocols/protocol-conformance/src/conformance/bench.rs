@@ -180,6 +180,9 @@ impl Bench {
 
     /// Injects a fault, and panics if that fails.
     pub async fn inject(&self, fault: Fault) {
+        if matches!(fault, Fault::Restart(_)) {
+            super::failure::before_a_restart();
+        }
         self.cluster.inject(fault).await.unwrap();
     }
 

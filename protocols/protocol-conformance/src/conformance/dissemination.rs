@@ -118,6 +118,7 @@ pub async fn a_replica_comes_back_empty(protocol: &dyn Protocol) {
         !commit(&cluster, 20..40).await.is_empty(),
         "the other replicas must continue without the crashed one"
     );
+    super::failure::before_a_restart();
     cluster.inject(Fault::Restart(victim)).await.unwrap();
     let observation = cluster.observe();
     assert_eq!(
@@ -196,7 +197,7 @@ fn run_with_faults(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> (Vec<An
     let mut answers = updates(&mut *simulation, 0..30, 50);
     simulation.inject(Fault::Crash(ReplicaId(3))).unwrap();
     answers.extend(updates(&mut *simulation, 30..60, 50));
-    simulation.inject(Fault::Restart(ReplicaId(3))).unwrap();
+    super::virtual_time::restart(&mut *simulation, [ReplicaId(3)]);
     answers.extend(updates(&mut *simulation, 60..90, 50));
     if !is_traced {
         trace.look(simulation.now(), &simulation.observe());
@@ -213,7 +214,7 @@ pub fn a_replica_that_came_back_gets_what_is_new(protocol: &dyn Protocol) {
     let victim = ReplicaId(4);
     simulation.inject(Fault::Crash(victim)).unwrap();
     run_until_recovered(&mut *simulation, 1_000);
-    simulation.inject(Fault::Restart(victim)).unwrap();
+    super::virtual_time::restart(&mut *simulation, [victim]);
     let end = run_until_recovered(&mut *simulation, 2_000);
     let (_, log) = &simulation.audit()[victim.index()];
     assert!(

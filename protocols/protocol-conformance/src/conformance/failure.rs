@@ -34,6 +34,8 @@ struct RunningCheck {
     caught: String,
     /// The reason why the check, or a part of it, was skipped.
     not_tried: Option<String>,
+    /// Whether the protocol's replicas never restart.
+    never_restarts: bool,
     /// Whether the whole check was skipped.
     is_skipped: bool,
     /// The shortest time for which the check waited for something that must not happen.
@@ -77,6 +79,8 @@ pub(super) fn run(
     run: impl FnOnce(&dyn Protocol),
 ) -> (Verdict, Option<String>) {
     begin_check(check);
+    let never_restarts = protocol.descriptor().particulars.never_restarts;
+    RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.never_restarts = never_restarts));
     let ended = catch_unwind(AssertUnwindSafe(|| run(&LaunchRecorder(protocol))));
     let RunningCheck { caught, cluster, not_tried, is_skipped, waited, .. } =
         RUNNING.take().unwrap_or_default();
@@ -90,6 +94,9 @@ pub(super) fn run(
     let verdict = match ended {
         Ok(()) => {
             not_tried.filter(|_| is_skipped || cluster.is_empty()).map_or(Verdict::Passed, Verdict::Skipped)
+        }
+        Err(panic) if panic.is::<NoRestart>() => {
+            Verdict::Skipped("it has passed up to a restart, and its replicas never restart".into())
         }
         Err(panic) => {
             // A replica that fails with an error unwinds without a message.
@@ -111,6 +118,16 @@ pub(super) fn record_wait(time: Duration, clock: Clock) {
             check.waited = check.waited.into_iter().chain([(time, clock)]).min();
         }
     });
+}
+
+/// The reason why a check ends early.
+struct NoRestart;
+
+/// Ends this thread's check as not tried if the protocol's replicas never restart.
+pub(super) fn before_a_restart() {
+    if RUNNING.with_borrow(|running| running.as_ref().is_some_and(|one| one.never_restarts)) {
+        std::panic::resume_unwind(Box::new(NoRestart));
+    }
 }
 
 /// Forgets the cluster that was launched last, because it was no part of the check.

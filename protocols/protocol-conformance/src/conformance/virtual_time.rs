@@ -120,7 +120,10 @@ pub fn crash(simulation: &mut dyn Simulation, replicas: impl IntoIterator<Item =
 }
 
 pub fn restart(simulation: &mut dyn Simulation, replicas: impl IntoIterator<Item = ReplicaId>) {
-    replicas.into_iter().for_each(|id| simulation.inject(Fault::Restart(id)).unwrap());
+    for id in replicas {
+        super::failure::before_a_restart();
+        simulation.inject(Fault::Restart(id)).unwrap();
+    }
 }
 
 /// Asserts that `live` replicas are running and have applied the same `commands` commands. A command may be delivered

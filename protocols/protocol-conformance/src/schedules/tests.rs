@@ -72,3 +72,29 @@ fn a_panic_fails_with_its_seed() {
     let text = failure(PLAIN, &Edited(|_| panic!("no such entry")), &tempfile::tempdir().unwrap());
     assert!(text.contains("seed 0") && text.contains("no such entry"), "{text}");
 }
+
+#[test]
+fn replicas_that_never_restart_need_no_log() {
+    struct WithoutRecovery;
+    impl Protocol for WithoutRecovery {
+        fn descriptor(&self) -> Descriptor {
+            let particulars = Particulars { never_restarts: true, ..Particulars::default() };
+            Descriptor { particulars, ..PrimaryBackup.descriptor() }
+        }
+
+        fn replicas(&self, mut spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+            spec.durable = false;
+            PrimaryBackup.replicas(spec)
+        }
+    }
+    for (name, schedules) in Schedules::all(&WithoutRecovery, 20).into_iter().skip(1) {
+        assert_eq!(
+            verdict(schedules, &WithoutRecovery, &tempfile::tempdir().unwrap()),
+            Verdict::Passed,
+            "{name}"
+        );
+    }
+    let checks = crate::conformance::listed::of_program(false, &[]);
+    let check = checks.iter().find(|one| one.name == "the_tolerated_crashes_stop_no_one").unwrap();
+    assert!(matches!(check.run(&WithoutRecovery).0, Verdict::Skipped(why) if why.contains("never restart")));
+}
