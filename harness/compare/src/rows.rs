@@ -53,16 +53,9 @@ pub struct ComparedRow {
     pub notes: Vec<String>,
     /// Metrics of both sides.
     pub metrics: Vec<ComparedMetric>,
-}
-
-/// The end of the note on a metric that the head lacks.
-const ONLY_IN_BASE: &str = ": only the base has it";
-
-impl ComparedRow {
-    /// Returns whether the head lacks a metric of the base.
-    pub fn lacks_a_metric(&self) -> bool {
-        self.notes.iter().any(|note| note.ends_with(ONLY_IN_BASE))
-    }
+    /// Whether the head lacks a metric of the base.
+    #[serde(skip)]
+    pub lacks_a_metric: bool,
 }
 
 /// A row that was not compared.
@@ -257,6 +250,7 @@ fn compare_row(
     let mut metrics = Vec::new();
     let in_base = sound_metrics_by_key(a.row);
     let in_head = sound_metrics_by_key(b.row);
+    let mut lacks_a_metric = false;
     let mut bounds = Vec::new();
     let of_base = a.row.classifier();
     let of_head = b.row.classifier();
@@ -278,7 +272,10 @@ fn compare_row(
                 metrics.push(compare_metrics(&ours, &theirs, served));
             }
             Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.key)),
-            None => notes.push(format!("{}{ONLY_IN_BASE}", metric.key)),
+            None => {
+                lacks_a_metric = true;
+                notes.push(format!("{}: only the base has it", metric.key));
+            }
         }
     }
     for metric in b.row.sound_metrics().filter(comparable) {
@@ -303,6 +300,7 @@ fn compare_row(
         settings: different_settings(a.row, b.row),
         notes,
         metrics,
+        lacks_a_metric,
     })
 }
 

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol_core::{Cluster, IdSet, Observation, Order};
+use protocol_core::{AppliedLog, Cluster, IdSet, Observation, Order, ReplicaId};
 
+pub(crate) use consensus_bench_common::safety::logs::conflicts;
 pub use consensus_bench_common::safety::logs::{Claims, check, check_unless_behind, stopped};
-pub(crate) use consensus_bench_common::safety::logs::{conflicts, describe_wrong_payload};
 pub use consensus_bench_load::safety::{Registers, linearizable, search, transactions};
 
 use consensus_bench_data::results::Safety;
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::interrupt;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -97,4 +98,12 @@ pub(crate) fn is_settled(observation: &Observation, deliveries: u64) -> bool {
 pub(crate) fn progress(observation: &Observation, submitted: u64) -> u64 {
     let most = submitted.saturating_add(observation.resubmissions);
     observation.replicas.iter().map(|replica| replica.delivered.min(most)).sum()
+}
+
+/// Describes the first replica whose log has a payload that no client sent.
+pub(crate) fn describe_wrong_payload<'a>(
+    logs: impl IntoIterator<Item = &'a (ReplicaId, AppliedLog)>,
+    maker: &CommandMaker,
+) -> Option<String> {
+    logs.into_iter().find_map(|(id, log)| Some(format!("replica {id} {}", maker.other_payload(log)?)))
 }

@@ -21,9 +21,8 @@ pub fn replay_all(builder: &mut Builder, tree: &Path, bugs: &[Change]) -> Result
         if !schedule.exists() {
             continue;
         }
-        let replay = |program: &Path| {
-            Command::new(program).args(["explore", "--replay"]).arg(&schedule).output()
-        };
+        let replay =
+            |program: &Path| Command::new(program).args(["explore", "--replay"]).arg(&schedule).output();
         let without = replay(&builder.unchanged(&bug.protocol)?)?;
         let with = replay(&builder.changed(bug)?)?;
         // An error of the tool also exits with 1, but prints no result.

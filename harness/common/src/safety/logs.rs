@@ -14,7 +14,6 @@
 use protocol_core::{AppliedLog, CommandId, IdSet, Observation, Order, ReplicaId};
 
 use super::Safety;
-use crate::command_maker::CommandMaker;
 
 /// The maximum number of ids that a message lists.
 const MAX_LISTED_IDS: usize = 5;
@@ -107,14 +106,6 @@ pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims
         applied_twice,
         registers: None,
     }
-}
-
-/// Describes the first replica whose log has a payload that no client sent.
-pub fn describe_wrong_payload<'a>(
-    logs: impl IntoIterator<Item = &'a (ReplicaId, AppliedLog)>,
-    maker: &CommandMaker,
-) -> Option<String> {
-    logs.into_iter().find_map(|(id, log)| Some(format!("replica {id} {}", maker.other_payload(log)?)))
 }
 
 /// Returns the conflicts between totally ordered logs. Replicas may lag, so they need not have settled.

@@ -35,7 +35,7 @@ pub(crate) fn conclusion(head: &Material, comparison: &Comparison) -> Conclusion
     let protocols = RunSummary::of(head).protocols;
     let is_cut_short = head.stored().iter().any(|run| !run.complete);
     let lacks_rows = !(comparison.refused.is_empty() && comparison.only_in_b.is_empty())
-        || comparison.rows.iter().any(ComparedRow::lacks_a_metric);
+        || comparison.rows.iter().any(|row| row.lacks_a_metric);
     let exit_code = if protocols.iter().any(|one| !one.unsafe_in.is_empty()) {
         EXIT_UNSAFE
     } else if protocols.iter().any(|one| !one.failed_in.is_empty()) {
