@@ -13,7 +13,7 @@ use consensus_bench::suite::Suite;
 use consensus_bench::{bench, cli};
 use serde_json::Value;
 
-include!("../../protocols/protocol-conformance/tests/toy/primary_backup.rs");
+include!("../../protocols/consensus-bench-protocol/example.rs");
 
 /// Cargo sets this variable for a test. Without it, this program is the suite's command line or bench target.
 const SET_BY_CARGO: &str = "CARGO_PKG_NAME";

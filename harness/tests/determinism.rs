@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use consensus_bench::suite::Suite;
 
-include!("../../protocols/protocol-conformance/tests/toy/primary_backup.rs");
+include!("../../protocols/consensus-bench-protocol/example.rs");
 
 /// Cargo sets this variable for a test. Without it, this program is the suite's command line.
 const SET_BY_CARGO: &str = "CARGO_PKG_NAME";

@@ -13,7 +13,7 @@ use std::{env, fs, thread};
 use consensus_bench::cli;
 use consensus_bench::suite::Suite;
 
-include!("../../protocols/protocol-conformance/tests/toy/primary_backup.rs");
+include!("../../protocols/consensus-bench-protocol/example.rs");
 
 /// The last byte is the change of this program: `0` for none, `C` for a checksum, `F` for a failure under `EAGER`, and `T` for a
 /// thread.

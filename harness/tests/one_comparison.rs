@@ -16,7 +16,7 @@ use consensus_bench::{bench, cli};
 use consensus_bench_load::reference::{KEPT, Reference};
 use serde_json::Value;
 
-include!("../../protocols/protocol-conformance/tests/toy/primary_backup.rs");
+include!("../../protocols/consensus-bench-protocol/example.rs");
 
 /// The variable that makes this program a side, and the variable of a side's child processes.
 const SIDE: &str = "SIDE";

@@ -10,8 +10,9 @@ use consensus_bench_common::named::NamedProtocol;
 use consensus_bench_common::quantity::counted;
 use consensus_bench_common::text;
 use protocol_core::simulation::Trace;
-use protocol_core::{Descriptor, LaunchError, Settings, check_size};
+use protocol_core::{Descriptor, Fault, LaunchError, Settings, check_size};
 
+use super::event::ScheduleEvent;
 use super::history::{LinkedEntry, link_causes};
 use super::memory::MEMORY_GROWTH_PREFIX;
 use super::outcome::{ExploreError, Violation};
@@ -21,6 +22,7 @@ use super::running::NamedSchedule;
 use super::schedule::Schedule;
 use super::situation::{self, MAX_SITUATIONS, Situation};
 use super::story::Story;
+use super::strike::StrikeFault;
 use super::watch::Watch;
 
 /// The extension of schedule files.
@@ -106,6 +108,17 @@ impl Case {
     /// Returns the cluster size, and the settings that were given or drawn.
     pub fn size_and_settings(&self) -> (usize, BTreeMap<String, f64>) {
         (self.schedule.replicas, self.settings.clone())
+    }
+
+    /// Returns whether the schedule restarts a replica in any way.
+    pub fn has_restarts(&self) -> bool {
+        let Schedule { events, strikes, variation, .. } = &self.schedule;
+        let crashes = [StrikeFault::Crash, StrikeFault::Reboot, StrikeFault::RebootAll];
+        events.iter().any(|timed| matches!(timed.event, ScheduleEvent::Fault(Fault::Restart(_))))
+            || strikes.iter().any(|strike| crashes.contains(&strike.fault))
+            || variation
+                .as_ref()
+                .is_some_and(|variation| variation.restarts_all || variation.tests_durability)
     }
 
     /// Returns the numbers of faults and commands in words.

@@ -16,7 +16,7 @@ use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::say;
 
 use self::language::{Language, make_example};
-use self::library::Library;
+use self::library::{Library, workspace_claiming};
 use self::protocol::{Template, add_protocol, file_name_for, type_name_for};
 use self::source::PackageSource;
 use super::failure::Failure;
@@ -123,6 +123,12 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     let folder = canonical_path(asked);
     let name = folder.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     check_name("package", &name)?;
+    if let Some(manifest) = workspace_claiming(&folder) {
+        let manifest = manifest.display();
+        return Err(Failure::usage(format!(
+            "the `members` of {manifest} would take this package in: add its folder to `exclude` there, or choose another folder"
+        )));
+    }
     let repository = repository_root(&folder);
     let top = repository.as_deref().unwrap_or(&folder);
     let source = PackageSource::find(source)?.relative_to(&folder, repository.as_deref());
@@ -150,8 +156,14 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     let lock_file = folder.join("Cargo.lock");
     files.extend(source.lock_file().map(|lock| (lock_file.clone(), lock)));
     write_files(files, &folder, top, &["target"], &format!("{name} with the protocol `{FIRST_PROTOCOL}`"))?;
-    if let Some(Library { name, .. }) = library {
-        say!("It depends on {}, whose lines profiles will name.", printable(&name));
+    match library {
+        Some(Library { name, .. }) => {
+            say!("It depends on {}, whose lines profiles will name.", printable(&name))
+        }
+        None if top != folder => {
+            say!("Add your library to its Cargo.toml, and put its name in place of `my-library` there.")
+        }
+        None => {}
     }
     // Libraries often ignore all lock files. Without its own, the package would get new dependencies in every run of CI.
     if is_ignored(top, &lock_file) {
@@ -402,6 +414,20 @@ mod tests {
         let other = ("crates/b/Cargo.toml", "package.name = 'other'\n[lib]");
         assert_eq!(dependency_in(&[workspace, ("crates/a/Cargo.toml", library), other]), None);
         assert_eq!(dependency_in(&[(MANIFEST, "package.name = 'mine'")]), None, "a program is no library");
+    }
+
+    #[test]
+    fn a_folder_that_a_workspace_would_take_in_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let make = |manifest: &str| {
+            write(&folder.path().join(MANIFEST), manifest).unwrap();
+            make_package(&folder.path().join("bench"), None, Template::StateMachine)
+        };
+        assert!(
+            make("workspace.members = ['*']").unwrap_err().message.contains("add its folder to `exclude`")
+        );
+        assert!(!folder.path().join("bench").exists());
+        make("workspace = { members = ['*'], exclude = ['bench'] }").unwrap();
     }
 
     #[test]

@@ -26,13 +26,22 @@
 //!   are sent with [`Effects::send_after_sync`], or through [`Syncs`].
 //! - A fault that the adapter cannot inject is reported as *unsupported*.
 //!
+//! # The smallest protocol
+//!
+//! A primary numbers the commands, and delivers each once all backups have it. This tolerates no faults.
+//!
+//! ```
+#![doc = include_str!("../example.rs")]
+//! # assert!(PrimaryBackup.simulate(&SimulationSpec::uniform(3, std::time::Duration::from_millis(1), 1)).is_ok());
+//! ```
+//!
 //! # A complete protocol
 //!
 //! In this example, an elected primary copies its log to its backups, and delivers what a majority has saved. The module
 //! `library` stands in for your library, and the rest is its adapter.
 //!
 //! ```
-#![doc = include_str!("../example.rs")]
+#![doc = include_str!("../template.rs")]
 //!
 //! use std::time::Duration;
 //!
@@ -56,8 +65,8 @@
 //! # Ok::<(), LaunchError>(()) }).unwrap();
 //! ```
 
-/// The source code of the example protocol in the crate's documentation, as a starting point for a new adapter.
-pub const EXAMPLE: &str = include_str!("../example.rs");
+/// The source code of the complete protocol in the crate's documentation, as a starting point for a new adapter.
+pub const EXAMPLE: &str = include_str!("../template.rs");
 
 mod accusations;
 mod action;

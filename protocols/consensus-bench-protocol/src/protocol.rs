@@ -38,12 +38,12 @@ pub trait Protocol: Send + Sync {
     }
 
     /// Returns whether the guarantee holds when a replica's machine crashes, and not only its process. Return `false` for
-    /// a library that writes its log but does not wait for the disk.
+    /// a library that writes its log but does not wait for the disk. That is the default for one that never restarts.
     ///
     /// A simulated crash then keeps all that was written, scenarios inject no faults of disks, and the protocol is ranked
     /// only with others of its kind.
     fn survives_power_failure(&self) -> bool {
-        true
+        !self.descriptor().particulars.never_restarts
     }
 
     /// Returns whether replicas finish their work and catch up after faults without a new command. Return `false` for a

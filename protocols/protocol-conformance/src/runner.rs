@@ -8,6 +8,8 @@ use std::io::{Read, Seek};
 use std::num::NonZero;
 use std::process::{Command, ExitCode};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
 use protocol_core::{Protocol, locked};
 
@@ -18,6 +20,8 @@ use crate::schedules::{Folders, Schedules};
 const CHECK_VARIABLE: &str = "CONSENSUS_BENCH_CHECK";
 /// The text between what a check's process has printed and its verdict.
 const VERDICT_MARKER: &str = "\n\0verdict ";
+/// The interval at which a check's process is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The number of lines that a failure shows of the library's output.
 const LAST_LINES: usize = 10;
 /// The exit code of the standard runner after a failure.
@@ -92,7 +96,8 @@ impl Checks {
         let schedules = self.seeds.into_iter().flat_map(|seeds| Schedules::all(protocol, seeds));
         let schedules =
             schedules.map(|(name, schedules)| (format!("schedules::{name}"), Test::Schedules(schedules)));
-        checks.chain(schedules).map(move |(name, test)| (format!("{module}::{name}"), protocol, test))
+        // Schedules come first, because only they can tell where a library hangs.
+        schedules.chain(checks).map(move |(name, test)| (format!("{module}::{name}"), protocol, test))
     }
 }
 
@@ -149,7 +154,12 @@ pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
     {
         print_verdict(match test {
             Test::Check(check) => check.run(*protocol).0,
-            Test::Schedules(schedules) => schedules.run(*protocol, &Folders::of_this_test(), print_verdict),
+            Test::Schedules(schedules) => {
+                let names = protocols.iter().map(|checks| checks.protocol.descriptor().name).collect();
+                schedules.run(*protocol, &Folders::of_this_test(names), |why| {
+                    print(&format!("{VERDICT_MARKER}hung {why}\0"))
+                })
+            }
         });
         return ExitCode::SUCCESS;
     }
@@ -179,9 +189,10 @@ fn print_verdict(verdict: Verdict) {
 fn run_all<'a>(wanted: &[(usize, &'a str)], arguments: &Arguments) -> Vec<(&'a str, Verdict)> {
     let left = Mutex::new(wanted.iter());
     let verdicts = Mutex::new(Vec::new());
+    let has_hung = AtomicBool::new(false);
     let work = || {
         for &(index, name) in std::iter::from_fn(|| locked(&left).next()) {
-            let (verdict, printed) = run_in_child(index);
+            let (verdict, printed) = run_in_child(index, &has_hung);
             if arguments.has("--nocapture") || arguments.has("--no-capture") {
                 print(printed.trim_end());
             }
@@ -199,13 +210,23 @@ fn run_all<'a>(wanted: &[(usize, &'a str)], arguments: &Arguments) -> Vec<(&'a s
     std::mem::take(&mut *locked(&verdicts))
 }
 
-/// Returns the verdict of a check, and what the library printed.
-fn run_in_child(index: usize) -> (Verdict, String) {
+/// Returns the verdict of a check, and what the library printed. Once a schedule has set `has_hung`, no other check goes on,
+/// because it might never end.
+fn run_in_child(index: usize, has_hung: &AtomicBool) -> (Verdict, String) {
     let run = || -> std::io::Result<_> {
         let mut file = tempfile::tempfile()?;
         let mut child = Command::new(std::env::current_exe()?);
         child.env(CHECK_VARIABLE, index.to_string()).stdout(file.try_clone()?).stderr(file.try_clone()?);
-        let status = child.status()?;
+        let mut child = child.spawn()?;
+        let status = loop {
+            if has_hung.load(Relaxed) {
+                child.kill().ok();
+            }
+            match child.try_wait()? {
+                Some(status) => break status,
+                None => std::thread::sleep(POLL_INTERVAL),
+            }
+        };
         let mut output = Vec::new();
         file.rewind()?;
         file.read_to_end(&mut output)?;
@@ -231,7 +252,11 @@ fn run_in_child(index: usize) -> (Verdict, String) {
     let verdict = match answer.split('\0').next().unwrap_or_default().split_once(' ') {
         Some(("passed", _)) => Verdict::Passed,
         Some(("skipped", why)) => Verdict::Skipped(why.into()),
-        Some((_, why)) => failed(why),
+        Some((word, why)) => {
+            has_hung.fetch_or(word == "hung", Relaxed);
+            failed(why)
+        }
+        None if has_hung.load(Relaxed) => Verdict::Skipped("a replica hangs under a schedule".into()),
         None => failed(&format!("its process ended without a verdict ({status})")),
     };
     (verdict, printed.into())

@@ -6,19 +6,23 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_common::escape::{as_typed, printable};
 use consensus_bench_common::named::NamedProtocol;
-use consensus_bench_common::quantity::counted;
+
 use consensus_bench_schedules::{
-    COMMITTED, Case, FINDINGS, Hang, ScheduleParameters, ScheduleSeries, Search, ShrinkLimits, Survey,
-    Violation, cases_to_repeat, schedules_in, with_watchdog,
+    COMMITTED, Case, FINDINGS, FailingSeed, Hang, ScheduleParameters, ScheduleSeries, Search, ShrinkLimits,
+    Survey, Violation, cases_to_repeat, schedules_in, with_watchdog,
 };
 use protocol_core::{Protocol, Settings};
 
 use crate::conformance::listed::Verdict;
 
+const SEEDS_PER_GROUP: u64 = 10;
+
 /// The folders of schedule files.
 pub(crate) struct Folders {
     committed: PathBuf,
     findings: PathBuf,
+    /// The names of all protocols of the test, which share the committed files.
+    protocols: Vec<&'static str>,
 }
 
 /// The schedules of one check.
@@ -47,18 +51,18 @@ impl Schedules {
         all
     }
 
-    /// Runs the schedules. If a replica hangs, `after_hang` gets the verdict, and the process ends.
-    pub(crate) fn run(self, protocol: &dyn Protocol, folders: &Folders, after_hang: fn(Verdict)) -> Verdict {
+    /// Runs the schedules. If a replica hangs, `after_hang` gets the finding, and the process ends.
+    pub(crate) fn run(self, protocol: &dyn Protocol, folders: &Folders, after_hang: fn(&str)) -> Verdict {
         let on = NamedProtocol { name: protocol.descriptor().name, protocol, settings: &BTreeMap::new() };
         let report = |Hang { case, violation }| {
             let file = folders.keep(&case, std::slice::from_ref(&violation));
-            after_hang(Verdict::Failed(format!("{}: {violation}\n{file}", case.seed_label())));
+            after_hang(&format!("{}: {violation}\n{file}", case.seed_label()));
             0
         };
         let run = || match self {
             Schedules::Seeded { seeds: 0, .. } => Ok(Verdict::Skipped("it has no seeds".into())),
             Schedules::Seeded { series, liars, seeds } => search(on, series, liars, seeds, folders),
-            Schedules::Committed => replay(on, &folders.committed),
+            Schedules::Committed => replay(on, folders),
         };
         with_watchdog(|_| Vec::new(), report, run)
             .unwrap_or_else(|error| Verdict::Failed(printable(&error.to_string())))
@@ -77,33 +81,52 @@ fn search(
         check_repeats(&case, on)?;
     }
     let plan = ScheduleParameters { liars, ..ScheduleParameters::of(&on.protocol.descriptor()) };
-    let search =
-        Search { name: on.name, protocol: on.protocol, settings: &Settings::default(), plan, series };
-    let mut survey = search.run(seeds)?;
-    if survey.report.findings.is_empty() {
-        let cut_off = &survey.undecided;
-        let is_rare =
-            series.tolerates_cut_offs(cut_off.len() as u64, seeds) && (cut_off.len() as u64) < seeds;
-        return match cut_off.first().filter(|_| !is_rare) {
-            Some(seed) => Err(format!("no verdict on seed {seed}: {}", Survey::why_undecided()).into()),
-            None => Ok(Verdict::Passed),
-        };
+    let settings = Settings::default();
+    let mut cut_off = Vec::new();
+    // Failing seeds can be slow, so the search ends with the first group that has one.
+    for seed in (0..seeds).step_by(SEEDS_PER_GROUP as usize) {
+        let plan = ScheduleParameters { seed, ..plan };
+        let search = Search { name: on.name, protocol: on.protocol, settings: &settings, plan, series };
+        let survey = search.run(SEEDS_PER_GROUP.min(seeds - seed))?;
+        if !survey.report.findings.is_empty() {
+            return explain(&search, on, survey, folders);
+        }
+        cut_off.extend(survey.undecided);
     }
-    let mut lines =
-        vec![format!("{} of {} fail.", survey.report.findings.len(), counted(seeds as usize, "seed"))];
+    let is_rare = series.tolerates_cut_offs(cut_off.len() as u64, seeds) && (cut_off.len() as u64) < seeds;
+    match cut_off.first().filter(|_| !is_rare) {
+        Some(seed) => Err(format!("no verdict on seed {seed}: {}", Survey::why_undecided()).into()),
+        None => Ok(Verdict::Passed),
+    }
+}
+
+/// Shrinks the first finding of each kind, writes its file, and tells its story.
+fn explain(
+    search: &Search<'_>,
+    on: NamedProtocol<'_>,
+    mut survey: Survey,
+    folders: &Folders,
+) -> Result<Verdict, Box<dyn Error>> {
+    let mut lines = Vec::new();
     for index in survey.first_of_each_kind() {
+        let FailingSeed { seed, violations, .. } = survey.report.findings[index].clone();
+        // An interrupt while it is shrunk must not lose the schedule.
+        folders.keep(&search.case(seed), &violations);
         let shrunk = search.shrink(&mut survey, index, ShrinkLimits::USUAL, |_| ())?;
-        let finding = &survey.report.findings[index];
-        let Some(case) = shrunk else {
-            lines.extend(
-                finding.violations.iter().map(|violation| format!("seed {}: {violation}", finding.seed)),
-            );
-            continue;
-        };
-        let explained = case.run(on)?;
-        lines.push(format!("\nseed {}, shrunk to {}:", finding.seed, case.describe_size()));
-        lines.extend(explained.describe(on.name));
-        lines.push(folders.keep(&case.with_situations_of(&explained), &explained.violations));
+        let ran = shrunk.map(|case| case.run(on).map(|explained| (case, explained))).transpose()?;
+        match ran.filter(|(_, explained)| !explained.violations.is_empty()) {
+            Some((case, explained)) => {
+                lines.push(format!("seed {seed}, shrunk to {}:", case.describe_size()));
+                lines.extend(explained.describe(on.name));
+                lines.push(folders.keep(&case.with_situations_of(&explained), &explained.violations) + "\n");
+            }
+            None => {
+                lines.push(format!(
+                    "seed {seed} does not fail in the same way again, so the adapter is not deterministic:"
+                ));
+                lines.extend(survey.report.findings[index].violations.iter().map(Violation::to_string));
+            }
+        }
     }
     Ok(Verdict::Failed(lines.join("\n")))
 }
@@ -112,14 +135,19 @@ fn check_repeats(case: &Case, on: NamedProtocol<'_>) -> Result<(), Box<dyn Error
     case.first_difference(on)?.map_or(Ok(()), |what| Err(format!("{}: {what}", case.seed_label()).into()))
 }
 
-fn replay(on: NamedProtocol<'_>, folder: &Path) -> Result<Verdict, Box<dyn Error>> {
-    let mut others = BTreeSet::new();
+/// Replays the protocol's files. It passes only if each of them has tested what it was written for.
+fn replay(on: NamedProtocol<'_>, folders: &Folders) -> Result<Verdict, Box<dyn Error>> {
+    let folder = &folders.committed;
+    let mut unknown = BTreeSet::new();
     let mut replayed = 0;
-    let mut lines = Vec::new();
+    let mut failures = Vec::new();
+    let mut untested = Vec::new();
     for path in schedules_in(folder).map_err(|error| format!("{}: {error}", folder.display()))? {
         let case = Case::read(&path)?;
         if case.protocol != on.name {
-            others.insert(printable(&case.protocol));
+            unknown.extend(
+                Some(printable(&case.protocol)).filter(|name| !folders.protocols.contains(&name.as_str())),
+            );
             continue;
         }
         let shown = printable(&path.to_string_lossy());
@@ -127,24 +155,37 @@ fn replay(on: NamedProtocol<'_>, folder: &Path) -> Result<Verdict, Box<dyn Error
         check_repeats(&case, on)?;
         replayed += 1;
         if !explained.violations.is_empty() {
-            lines.push(format!("{shown}:\n{}", explained.describe(on.name).join("\n")));
+            failures.push(format!("{shown}:\n{}", explained.describe(on.name).join("\n")));
         } else if explained.is_cut_off {
-            lines.push(format!("{shown}: no verdict: {}", Survey::why_undecided()));
+            failures.push(format!("{shown}: no verdict: {}", Survey::why_undecided()));
+        } else if case.has_restarts() && on.protocol.descriptor().particulars.never_restarts {
+            untested.push(format!("{shown} restarts replicas, which the adapter rules out"));
+        } else if let Some(difference) = &explained.other_situation {
+            untested.push(format!(
+                "{shown} passes, but no longer reaches its situation: {difference}. If it still finds its bug, replace its \
+                 situations with these:\n{}",
+                explained.situation_lines(&case).join("\n")
+            ));
         }
     }
-    let others = Vec::from_iter(others).join(", ");
+    if !unknown.is_empty() {
+        untested.push(format!(
+            "this test has no protocol for the files of {}",
+            Vec::from_iter(unknown).join(", ")
+        ));
+    }
     Ok(match replayed {
-        0 if others.is_empty() => Verdict::Skipped(format!("{COMMITTED} has no schedule")),
-        0 => Verdict::Skipped(format!("{COMMITTED} has only schedules of {others}")),
-        _ if lines.is_empty() => Verdict::Passed,
-        _ => Verdict::Failed(lines.join("\n\n")),
+        _ if !failures.is_empty() => Verdict::Failed(failures.join("\n\n")),
+        _ if !untested.is_empty() => Verdict::Skipped(untested.join("\n")),
+        0 => Verdict::Skipped(format!("{COMMITTED} has no schedule of {}", on.name)),
+        _ => Verdict::Passed,
     })
 }
 
 impl Folders {
     /// Returns the nearest `ci/schedules` from the package's folder up to the top of its repository, or else the package's own,
     /// and the folder in which `explore` keeps its findings.
-    pub(crate) fn of_this_test() -> Folders {
+    pub(crate) fn of_this_test(protocols: Vec<&'static str>) -> Folders {
         let package = std::env::current_dir().unwrap_or_default();
         let top = package.ancestors().position(|folder| folder.join(".git").exists()).unwrap_or(0);
         let mut committed = package.ancestors().take(top + 1).map(|folder| folder.join(COMMITTED));
@@ -155,6 +196,7 @@ impl Folders {
         Folders {
             committed: committed.find(|folder| folder.is_dir()).unwrap_or_else(|| package.join(COMMITTED)),
             findings: home.map_or(usual_home, PathBuf::from).join(FINDINGS),
+            protocols,
         }
     }
 

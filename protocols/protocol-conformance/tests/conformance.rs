@@ -1,7 +1,7 @@
-//! Runs the conformance checks on the contract's example, and on a toy with and without virtual time.
+//! Runs the conformance checks on the contract's template, and on a toy with and without virtual time.
 
 mod example {
-    include!("../../consensus-bench-protocol/example.rs");
+    include!("../../consensus-bench-protocol/template.rs");
 
     /// The example, under a name that tells its checks from the toy's.
     pub struct Example;

@@ -51,6 +51,21 @@ impl Library {
     }
 }
 
+/// Returns the manifest of a workspace above `package` whose pattern of members takes it in. The package is a workspace of its own,
+/// so cargo would then refuse the outer one.
+pub(super) fn workspace_claiming(package: &Path) -> Option<PathBuf> {
+    let claims = |folder: &&Path| {
+        let paths = |key: &str| -> Vec<PathBuf> {
+            let manifest = manifest_in(folder);
+            let list = manifest.as_ref().and_then(|manifest| manifest.get("workspace")?.get(key)?.as_array());
+            list.into_iter().flatten().filter_map(Value::as_str).map(|entry| folder.join(entry)).collect()
+        };
+        paths("members").iter().any(|member| member.ends_with("*") && member.parent() == package.parent())
+            && !paths("exclude").iter().any(|excluded| package.starts_with(excluded))
+    };
+    package.ancestors().skip(1).find(claims).map(|folder| folder.join("Cargo.toml"))
+}
+
 fn manifest_in(folder: &Path) -> Option<Table> {
     text::read(&folder.join("Cargo.toml")).ok()?.parse().ok()
 }

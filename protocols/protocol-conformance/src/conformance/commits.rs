@@ -12,7 +12,7 @@ use protocol_core::{
 use super::bench::{Bench, PAYLOAD_BYTES};
 use super::failure::brief;
 use super::virtual_time::{command, one_by_one, settle};
-use super::{bears_faults, deduplicates, size, spec};
+use super::{deduplicates, needs_a_log, size, spec};
 
 /// Timeouts so long that there is no election after the first, even on a busy machine.
 const LONG_TIMEOUTS: Timing = Timing {
@@ -68,7 +68,7 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
         let syncs = spent.syncs;
         if !on_disk {
             assert_eq!(log_bytes, 0, "bytes logged without a disk");
-        } else if bears_faults(protocol) {
+        } else if needs_a_log(protocol) {
             assert!(
                 log_bytes >= payload,
                 "bytes logged by a replica: {log_bytes}, fewer than the {payload} bytes of the commands"

@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol_core::{FRAME_HEADER_BYTES, MessageKind, Protocol, Simulation, SimulationSpec};
 
 use super::virtual_time::{PAYLOAD_BYTES, closed_loop, quiet, run_for, submit};
-use super::{bears_faults, size};
+use super::{needs_a_log, size};
 
 const COMMANDS: u64 = 50;
 const SETTLE_TIME: Duration = Duration::from_secs(1);
@@ -76,7 +76,7 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
             let payload = COMMANDS * PAYLOAD_BYTES;
             let logged = log_bytes >= payload && syncs > 0;
             assert!(
-                logged || !bears_faults(protocol),
+                logged || !needs_a_log(protocol),
                 "a replica logged {log_bytes} bytes in {syncs} flushes for {payload} bytes of commands"
             );
         }

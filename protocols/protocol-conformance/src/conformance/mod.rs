@@ -85,6 +85,11 @@ pub fn bears_faults(protocol: &dyn Protocol) -> bool {
     size_that_bears_more(protocol, protocol.descriptor().cluster_sizes.0, 0).is_some()
 }
 
+/// Returns whether the protocol needs a log, because its replicas return after a crash.
+fn needs_a_log(protocol: &dyn Protocol) -> bool {
+    bears_faults(protocol) && !protocol.descriptor().particulars.never_restarts
+}
+
 /// Runs a simulation until its replicas agree, and asserts that `live` replicas have applied the same `commands`
 /// commands, each once.
 pub fn agree(protocol: &dyn Protocol, simulation: &mut dyn Simulation, live: usize, commands: u64) {

@@ -1,10 +1,10 @@
-//! Runs schedules on the contract's example, with the mistakes of a first adapter.
+//! Runs schedules on the contract's template, with the mistakes of a first adapter.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use super::{Folders, ScheduleSeries, Schedules, Verdict};
 
-include!("../../../consensus-bench-protocol/example.rs");
+include!("../../../consensus-bench-protocol/template.rs");
 
 /// The example, with an edit of each cluster's specification.
 struct Edited(fn(&mut ClusterSpec) -> Result<(), LaunchError>);
@@ -24,7 +24,8 @@ const PLAIN: Schedules = Schedules::Seeded { series: ScheduleSeries::Plain, liar
 
 /// Runs schedules with one folder for findings and committed files, so that every finding is committed at once.
 fn verdict(schedules: Schedules, protocol: &dyn Protocol, folder: &tempfile::TempDir) -> Verdict {
-    let folders = Folders { committed: folder.path().into(), findings: folder.path().into() };
+    let folders =
+        Folders { committed: folder.path().into(), findings: folder.path().into(), protocols: Vec::new() };
     schedules.run(protocol, &folders, |hang| panic!("{hang:?}"))
 }
 
@@ -48,7 +49,25 @@ fn a_failing_seed_is_shrunk_and_its_file_fails_until_the_bug_is_fixed() {
     let replayed = failure(Schedules::Committed, &forgetful, &folder);
     let mut story = found.lines().filter(|line| line.starts_with('>')).peekable();
     assert!(story.peek().is_some() && story.all(|line| replayed.contains(line)), "{found}\n{replayed}");
-    assert_eq!(verdict(Schedules::Committed, &PrimaryBackup, &folder), Verdict::Passed);
+    let mut files: Vec<_> = folder.path().read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
+    let file = files.pop().unwrap();
+    files.iter().for_each(|other| {
+        std::fs::write(other, "format 1\nprotocol primary-backup\nreplicas 3\n1 ms all faults end").unwrap()
+    });
+    let text = std::fs::read_to_string(&file).unwrap();
+    let steps: String = text.split_inclusive('\n').filter(|line| !line.starts_with("situation")).collect();
+    let after_edit = |text: String| {
+        std::fs::write(&file, text).unwrap();
+        verdict(Schedules::Committed, &PrimaryBackup, &folder)
+    };
+    assert_eq!(after_edit(steps.clone()), Verdict::Passed);
+    for (edited, why) in [
+        (steps.clone() + "situation: replica 0 leads term 99, acknowledged commands 77", "no longer reaches"),
+        (steps.replace("primary-backup", "old-name"), "no protocol for the files of old-name"),
+    ] {
+        let verdict = after_edit(edited);
+        assert!(matches!(&verdict, Verdict::Skipped(text) if text.contains(why)), "{verdict:?}");
+    }
     std::fs::write(folder.path().join("cut.schedule"), "format 1\nreplicas three").unwrap();
     assert!(failure(Schedules::Committed, &PrimaryBackup, &folder).contains("cut.schedule: line 2"));
 }
@@ -95,6 +114,10 @@ fn replicas_that_never_restart_need_no_log() {
         );
     }
     let checks = crate::conformance::listed::of_program(false, &[]);
-    let check = checks.iter().find(|one| one.name == "the_tolerated_crashes_stop_no_one").unwrap();
-    assert!(matches!(check.run(&WithoutRecovery).0, Verdict::Skipped(why) if why.contains("never restart")));
+    let verdict_of = |name| checks.iter().find(|one| one.name == name).unwrap().run(&WithoutRecovery).0;
+    assert!(
+        matches!(verdict_of("the_tolerated_crashes_stop_no_one"), Verdict::Skipped(why) if why.contains("never restart"))
+    );
+    assert!(matches!(verdict_of("every_command_is_flushed_before_its_answer"), Verdict::Skipped(_)));
+    assert_eq!(verdict_of("what_replicas_count_adds_up"), Verdict::Passed);
 }

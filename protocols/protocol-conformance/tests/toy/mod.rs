@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-include!("primary_backup.rs");
+include!("../../../consensus-bench-protocol/example.rs");
 
 /// A mistake in the adapter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
