@@ -233,6 +233,8 @@ struct Node {
     member: Member,
     syncs: Syncs,
     tick: std::time::Duration,
+    /// Replicas that tick in step would become candidates together.
+    first_tick: std::time::Duration,
     view: Option<(u64, Option<usize>)>,
     delivered: usize,
 }
@@ -241,10 +243,11 @@ impl Node {
     fn new(spec: &ClusterSpec, boot: Boot<Encoded<Packet>>) -> Node {
         let tick = spec.timing.heartbeat;
         let [least, most] = [spec.timing.election_min, spec.timing.election_max].map(|time| time.div_duration_f64(tick).ceil() as u64);
+        let first_tick = tick * (boot.id.0 + 1) / boot.replicas as u32;
         let saved = boot.records.into_iter().map(Encoded::into_content).collect();
         let member = Member::new(boot.id.index(), boot.replicas, least..most + 1, spec.seed, saved); // the library's
         // The application starts empty, so committed commands are delivered again.
-        Node { member, syncs: Syncs::new(spec.durable), tick, view: None, delivered: 0 }
+        Node { member, syncs: Syncs::new(spec.durable), tick, first_tick, view: None, delivered: 0 }
     }
 
     fn primary(&self) -> Option<ReplicaId> {
@@ -260,7 +263,7 @@ impl Replica for Node {
 
     fn step(&mut self, _now: Time, input: Input<Self::Message>, effects: &mut Effects<Self>) {
         match input {
-            Input::Start => effects.set_timer(TICK, self.tick),
+            Input::Start => effects.set_timer(TICK, self.first_tick),
             Input::Timer(_) => {
                 effects.set_timer(TICK, self.tick);
                 self.member.tick(); // the library's
