@@ -41,6 +41,9 @@ pub enum GateError {
     /// A baseline is missing or unusable.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// The folder for the comparison's files takes none.
+    #[error("{}: can't be written: {source}; set CONSENSUS_BENCH_HOME to a folder that can", path.display())]
+    Home { path: PathBuf, source: std::io::Error },
     /// A baseline file is missing or unusable.
     #[error(transparent)]
     File(#[from] FileError),

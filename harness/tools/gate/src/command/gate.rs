@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::output::{OutputFile, OutputFormat, prepare_outputs, render, write};
+use super::output::{OutputFile, OutputFormat, prepare_home, prepare_outputs, render, write};
 use crate::error_report;
 use crate::{
     Choice, Ended, GateError, GateOptions, Programs, compare_programs, compare_protocols, hang_report,
@@ -296,6 +296,7 @@ impl Judging {
         show: impl FnOnce() -> StepLine,
         judge: impl FnOnce(&(dyn Fn(&str) + Sync)) -> Result<T, GateError>,
     ) -> Result<T, GateError> {
+        prepare_home(&store().home)?;
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave worktrees behind: {error}");
         }

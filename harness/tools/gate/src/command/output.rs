@@ -9,8 +9,10 @@ use consensus_bench_compare::verdict::Report;
 use consensus_bench_compare::view;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::sharing::shared_text;
-use consensus_bench_owned::{Proof, remove};
+use consensus_bench_owned::{Proof, Temporary, remove};
 use consensus_bench_report::page::answer_page;
+
+use crate::GateError;
 
 /// The output format of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -64,6 +66,12 @@ pub(super) fn prepare_outputs(outputs: &[OutputFile]) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Refuses a home that could not keep what a comparison measures.
+pub(super) fn prepare_home(home: &Path) -> Result<(), GateError> {
+    let probe = std::fs::create_dir_all(home).and_then(|()| Temporary::folder_in(home));
+    probe.map(drop).map_err(|source| GateError::Home { path: home.into(), source })
 }
 
 impl FromStr for OutputFile {

@@ -16,7 +16,7 @@ use consensus_bench_process::named_manifests;
 use consensus_bench_process::output::{note, report_error, say};
 use consensus_bench_run::suite::Suite;
 
-use super::output::{OutputFile, OutputFormat, prepare_outputs, render};
+use super::output::{OutputFile, OutputFormat, prepare_home, prepare_outputs, render};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::store;
@@ -67,6 +67,7 @@ impl Prove {
             policy,
             policy_path,
         };
+        prepare_home(&store.home)?;
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave worktrees behind: {error}");
         }
