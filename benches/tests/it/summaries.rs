@@ -76,11 +76,11 @@ fn a_ramp_that_finds_no_limit_names_a_higher_rate() {
     let place = Place::with("s.toml", format!("[[scenario]]\nname = 's'\narrivals = 'constant'\n{scenario}"));
     let said =
         place.says("run --file s.toml --protocol raft-rs").split_whitespace().collect::<Vec<_>>().join(" ");
-    // A stall of the machine at the end of a step makes the ramp fall behind, and then it names no rate.
-    if said.contains("≥ marks") {
+    // If a stall of the machine makes the ramp or the generator fall behind, no rate is named.
+    if said.contains("the ramp ended at this rate") {
         let rate = said.split_once("add `--rate ").unwrap().1.split_once('`').unwrap().0;
         assert!(rate.parse::<f64>().unwrap() > 100.0, "{said}");
     } else {
-        assert!(said.contains(" missed"), "{said}");
+        assert!(said.contains(" missed") || said.contains("could not send faster"), "{said}");
     }
 }

@@ -139,11 +139,14 @@ impl LogShift {
 /// fewer than two pairs of positive values.
 pub fn shift_of(pairs: &[(f64, f64)], seed: u64) -> Option<Shift> {
     let LogShift { logs, estimate, interval, p } = LogShift::new(pairs)?;
+    // Of the ratio, because the bootstrap widens positive estimates on a logarithmic scale.
     let of_drawn = |drawn: &[&f64]| {
         let drawn: Vec<f64> = drawn.iter().copied().copied().collect();
-        hodges_lehmann(&drawn).unwrap_or(estimate)
+        hodges_lehmann(&drawn).unwrap_or(estimate).exp()
     };
-    let (lower, upper) = interval.or_else(|| bootstrap_interval(&logs, RESAMPLES, seed, of_drawn))?;
+    let (lower, upper) = interval.or_else(|| {
+        bootstrap_interval(&logs, RESAMPLES, seed, of_drawn).map(|(lower, upper)| (lower.ln(), upper.ln()))
+    })?;
     let relative = |log: f64| log.exp_m1();
     Some(Shift {
         relative: relative(estimate),
@@ -271,6 +274,12 @@ mod tests {
         assert!(shift.lower < shift.relative && shift.relative < shift.upper && shift.pairs == 24);
         assert_eq!(shift_of(&[(1.0, 2.0)], 1), None);
         assert_eq!(shift_of(&[(0.0, 2.0), (1.0, f64::NAN), (-1.0, 1.0)], 1), None);
+    }
+
+    #[test]
+    fn two_pairs_that_both_rise_a_little_leave_room_for_no_change() {
+        let shift = shift_of(&[(1.0, 1.0001), (1.0, 1.006)], 1).unwrap();
+        assert!(shift.lower < 0.0 && shift.upper < 0.05, "{shift:?}");
     }
 
     #[test]

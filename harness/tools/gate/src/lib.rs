@@ -1,6 +1,6 @@
 //! The gate decides whether a change may be merged. It judges each metric with a test that suits its class, in tiers
-//! from safety violations down to warnings. [`policy`] says which findings block, [`report`] holds the findings as
-//! plain data, and [`output`] renders them for people and for other tools.
+//! from safety violations down to warnings. The crate `compare` has the policy that says which findings block, the
+//! report, and its views.
 //!
 //! | tier | module | judges |
 //! |---|---|---|
