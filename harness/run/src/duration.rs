@@ -1,5 +1,5 @@
-//! Estimates how long a job takes on an idle machine: the times of its scenario, its cluster's [`Waiting`], and computing at the
-//! protocol's [`Speed`].
+//! Estimates how long a job takes on an idle machine: the times of its scenario, its cluster's waiting, and computing at the
+//! protocol's speed.
 
 mod speed;
 mod waiting;
