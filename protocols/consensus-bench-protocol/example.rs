@@ -69,7 +69,7 @@ struct PrimaryBackup;
 impl Protocol for PrimaryBackup {
     fn descriptor(&self) -> Descriptor {
         Descriptor {
-            implementation: "the example of protocol-core",
+            implementation: "the example of consensus-bench-protocol",
             cluster_sizes: (2, 101),
             commit_means: "on all replicas",
             quorums: |replicas, _| Ok(Quorums::from([("commit", replicas)])),

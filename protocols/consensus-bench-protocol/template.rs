@@ -310,7 +310,7 @@ struct PrimaryBackup;
 impl Protocol for PrimaryBackup {
     fn descriptor(&self) -> Descriptor {
         Descriptor {
-            implementation: "the example of protocol-core",
+            implementation: "the template of consensus-bench-protocol",
             cluster_sizes: (2, 101),
             tolerates: |replicas, _| (replicas - 1) / 2,
             commit_means: "in the logs of a majority",

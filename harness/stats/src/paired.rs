@@ -38,15 +38,16 @@ pub fn paired_ratio(pairs: &[(f64, f64)], resamples: usize, seed: u64) -> Option
         return None;
     }
     let mean = |sum: f64| sum / logs.len() as f64;
-    let of_drawn = |drawn: &[&f64]| mean(drawn.iter().copied().sum());
+    // Of the ratio, because the bootstrap widens positive estimates on a logarithmic scale.
+    let of_drawn = |drawn: &[&f64]| mean(drawn.iter().copied().sum()).exp();
     let (lower, upper) = bootstrap_interval(&logs, resamples, seed, of_drawn)?;
     Some(PairedRatio {
         pairs: logs.len(),
         ratio: mean(logs.iter().sum()).exp(),
-        lower: lower.exp(),
-        upper: upper.exp(),
+        lower,
+        upper,
         p: signed_rank_p(&logs),
-        tie: lower <= 0.0 && upper >= 0.0,
+        tie: lower <= 1.0 && upper >= 1.0,
     })
 }
 
@@ -132,6 +133,14 @@ mod tests {
     /// Returns the differences ±1 to ±n. The listed ones are positive, and their sum is the test statistic.
     fn signed(n: usize, positive: &[usize]) -> Vec<f64> {
         (1..=n).map(|rank| if positive.contains(&rank) { rank as f64 } else { -(rank as f64) }).collect()
+    }
+
+    #[test]
+    fn swapped_series_have_the_inverse_interval() {
+        let rising = [1.0001, 1.0002, 1.0003, 1.01, 1.2].map(|second| (1.0, second));
+        let [up, down] = [rising, rising.map(|(first, second)| (second, first))]
+            .map(|pairs| paired_ratio(&pairs, 2_000, 1).unwrap());
+        assert!((up.upper * down.lower - 1.0).abs() < 0.01 && up.tie == down.tie, "{up:?} {down:?}");
     }
 
     #[test]
