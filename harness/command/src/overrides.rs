@@ -206,7 +206,7 @@ mod tests {
         let mut scenario = Scenarios::of_profile("quick").unwrap().take("latency").unwrap();
         let measured = |scenario: &Scenario| (scenario.phases[1].requests, scenario.phases[1].duration_s);
         Overrides { rate: Some(1_000.0), ..Overrides::default() }.apply(&mut scenario);
-        assert_eq!(measured(&scenario), (Some(10_000), 10.0));
+        assert_eq!(measured(&scenario), (Some(50_000), 50.0));
         Overrides { samples: Some(200_000), ..Overrides::default() }.apply(&mut scenario);
         assert_eq!(measured(&scenario), (Some(200_000), 200.0));
         scenario.check("test").unwrap();

@@ -31,13 +31,17 @@ use consensus_bench_compare::benchmark::PATHS_NAME;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_process::exit::with_final_code;
 use consensus_bench_process::output::note;
+use consensus_bench_run::settle::resize::set_samples;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::{CodePath, PATHS};
 pub use environment::PROTOCOLS_VARIABLE;
-use environment::{chosen_protocols, configured_scenarios, named_protocol};
+use environment::{chosen_protocols, configured_scenarios, has_quick_loads, named_protocol};
 pub use overhead::{Bare, Commit, overhead};
 use target::{BenchTarget, usage_error};
 use target_scenario::{ClosedLoopMode, SetupError, TargetScenario};
+
+/// The samples of the target `reads`, which has a row for each read mode and shows no percentile beyond p99.
+const READS_SAMPLES: u64 = 10_000;
 
 /// Runs the overview of these protocols: the main scenarios in a short form, then one summary with measured advice.
 ///
@@ -99,7 +103,12 @@ pub fn scenarios_of(names: &[&str], protocols: &[&str], suite: &Suite) -> ExitCo
 /// ```
 pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
     run(suite, || {
-        let scenario = Scenario { read_percent: Some(percent), ..configured_scenarios()?.take("latency")? };
+        let latency = configured_scenarios()?.take("latency")?;
+        let mut scenario = Scenario { read_percent: Some(percent), ..latency };
+        if has_quick_loads() {
+            set_samples(&mut scenario, READS_SAMPLES);
+            scenario.about = "response times of reads and of writes".into();
+        }
         Ok(BenchTarget::new("reads", vec![TargetScenario::new(scenario, suite, ClosedLoopMode::Off)?]))
     })
 }

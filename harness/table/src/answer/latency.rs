@@ -8,7 +8,6 @@ use super::loads::{PERCENTILES, asks_for_reads, constant, samples_note};
 use super::{Answer, NamedRows};
 use crate::column::Column;
 use crate::layout::{description_or, offered_rates};
-use crate::quantity::in_unit;
 
 const PARTS: [(&str, &Key); 5] = [
     ("submission", metric::SUBMISSION_NS_MEAN),
@@ -29,12 +28,11 @@ pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let statistics = [metric::RESPONSE_NS_MEAN, metric::RESPONSE_NS_SD, metric::RESPONSE_NS_P50];
     let statistics = statistics.into_iter().chain(PERCENTILES.map(|(key, _)| key));
     let times = Grid::of_rows(&caption(named), named, &statistics.map(statistic_column).collect::<Vec<_>>());
-    let mean = Column::text("mean", |row| Some(in_unit(row.metric(metric::SERVICE_NS_MEAN)?.value, "ns")));
     let own_fsync = named.names(|row| row.fsync.is_some()).map(|_| FSYNC_LEGEND.into());
     let parts = Grid::of_rows(
-        "Where the time goes: shares of the mean time from sending to the answer, with the machine's stalls",
+        "Where the time goes: shares of all time from sending to the answer, with the machine's stalls",
         named,
-        &[mean].into_iter().chain(PARTS.map(part_column)).collect::<Vec<_>>(),
+        &PARTS.map(part_column),
     );
     Answer {
         about: description_or(first, "response times"),

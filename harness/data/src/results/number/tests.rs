@@ -257,3 +257,16 @@ fn bounds_that_differ_by_a_factor_of_two_replace_the_value() {
     assert_eq!(p99((100e6, 200e6)).short_text(), "100 to 200 ms");
     assert_eq!(p99((0.8e6, 23e9)).short_text(), "800 µs to 23.0 s");
 }
+
+#[test]
+fn the_latency_scenarios_have_a_p999_whatever_stalls_exclude() {
+    let presets = ["quick", "full"].map(|preset| crate::scenario::Scenarios::of_profile(preset).unwrap().all);
+    let scenarios: Vec<_> = presets.iter().flatten().filter(|one| one.work == Work::Latency).collect();
+    assert_eq!(scenarios.len(), 4);
+    for scenario in scenarios {
+        let all: u64 = scenario.measured_phases().filter_map(|phase| phase.requests).sum();
+        let left = (1..=all).find(|&left| crate::results::may_leave_out(1.0 - left as f64 / all as f64));
+        let p999 = Metric::measured(metric::RESPONSE_NS_P999, 1e6, None, left.unwrap());
+        assert_eq!(Number::of(&p999).kind, NumberKind::Measured, "{}", scenario.name);
+    }
+}

@@ -111,7 +111,8 @@ fn missing_percentiles_name_the_flag_that_gives_them() {
     let shown = in_one_line(&brief_tables([&result]));
     assert!(shown.contains("p50 p75 p90 p95 p99 raft-rs"), "{shown}");
     assert!(shown.contains("p99.99 needs 150000 samples: add `--samples 200000`"), "{shown}");
-    assert!(shown.contains("submission consensus application"), "{shown}");
+    assert!(shown.contains("protocol submission consensus application"), "{shown}");
+    assert_eq!(shown.matches(" mean ").count(), 1, "{shown}");
 
     result.scenario.work = Work::Load;
     result.metrics.iter_mut().for_each(|metric| metric.n = 600);
