@@ -23,6 +23,9 @@ const MAX_NAME_ATTEMPTS: u32 = 1_000;
 /// Above this size of all runs together, the user is told how to prune them.
 const LARGE_STORE_BYTES: u64 = 1_000_000_000;
 
+/// The number of earlier runs that a new run visits, on average.
+const VISITED_RUNS: usize = 32;
+
 /// The folder of one run, with its results, histograms and reports.
 #[derive(Clone, Debug)]
 pub struct RunFolder {
@@ -35,15 +38,23 @@ pub struct RunFolder {
 }
 
 impl RunFolder {
-    /// Creates a folder named after the time and a label. Two runs never share a folder. The first call of a process
-    /// prints a note if the runs take much space. Temporary files that killed runs left in their folders are removed, because
-    /// the signposts to them may have gone with a restart of the machine.
+    /// Creates a folder named after the time and a label. Two runs never share a folder.
+    ///
+    /// Temporary files that killed runs left in their folders are removed, because the signposts to them may have gone with
+    /// a restart of the machine. Most calls look only into the newest runs. One that [visits all](visits_all) also prints
+    /// a note if they take much space.
     pub(super) fn create(home: &Path, label: &str) -> Result<RunFolder, StoreError> {
         // A clock before 1970 is wrong, but that need not fail the run.
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let folder = RunFolder::create_at(home, label, now)?;
-        let ids = list_ids(home)?;
+        let names = list_names(home)?;
+        let is_whole = visits_all(names.len());
+        let count = if is_whole { names.len() } else { VISITED_RUNS };
+        let ids: Vec<_> = names.into_iter().rev().filter(|name| is_id(name)).take(count).collect();
         ids.iter().for_each(|id| remove_leftovers(&home.join(id)));
+        if !is_whole {
+            return Ok(folder);
+        }
         static SIZE_CHECK: Once = Once::new();
         SIZE_CHECK.call_once(|| {
             if let Some(advice) = pruning_advice(home, &ids) {
@@ -88,6 +99,12 @@ impl RunFolder {
     pub fn write_results(&self, run: &RunResults) -> Result<(), StoreError> {
         Ok(files::write_results(&self.results_path(), run)?)
     }
+}
+
+/// Returns whether a new run visits all earlier ones, in a home with this many entries. The more there are, the more rarely
+/// it does, so that the average cost of a start does not grow.
+fn visits_all(entries: usize) -> bool {
+    entries.is_multiple_of(entries.div_ceil(VISITED_RUNS).next_power_of_two())
 }
 
 /// Returns a line that says how to prune these runs, or `None` if they take little space.
@@ -192,6 +209,33 @@ mod tests {
         RunFolder::create(home.path(), "next").unwrap();
         assert!(!left.exists() && in_use.path().exists());
         assert!(killed.results_path().exists());
+    }
+
+    #[test]
+    fn the_visits_of_a_start_do_not_grow_with_the_home() {
+        for runs in [100, 10_000, 100_000] {
+            let whole: Vec<usize> = (runs..2 * runs).filter(|&entries| visits_all(entries)).collect();
+            assert!(whole.len() >= 8 && whole.iter().sum::<usize>() <= VISITED_RUNS * runs, "{whole:?}");
+        }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn leftovers_of_a_recent_run_go_at_once_and_those_of_an_old_one_later() {
+        let home = tempfile::tempdir().unwrap();
+        let create = |second| RunFolder::create_at(home.path(), "old", Duration::from_secs(second)).unwrap();
+        let runs: Vec<_> = (0..200).map(create).collect();
+        let [old, recent] = [&runs[0], &runs[199]].map(|run| {
+            // Any process may follow a signpost, so the leftover is moved away from it.
+            let elsewhere = tempfile::tempdir_in(home.path()).unwrap();
+            let left = Temporary::folder_in(&elsewhere).unwrap();
+            std::fs::rename(&elsewhere, &run.path).unwrap();
+            run.path.join(left.abandon().file_name().unwrap())
+        });
+        RunFolder::create(home.path(), "next").unwrap();
+        assert!(old.exists() && !recent.exists());
+        (0..7).for_each(|_| drop(RunFolder::create(home.path(), "next").unwrap()));
+        assert!(!old.exists());
     }
 
     #[cfg(unix)]
