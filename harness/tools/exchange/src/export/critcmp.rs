@@ -2,12 +2,13 @@
 //!
 //! critcmp supports only times in nanoseconds, and shows each with a spread. A throughput is exported as the time per
 //! element, which critcmp converts back to a throughput. The spread is the standard error derived from our 95 %
-//! confidence interval. It is not the standard deviation of single observations, which open-loop metrics do not have.
+//! confidence interval. It is not the standard deviation of single observations, which open-loop metrics do not have. A
+//! number with a range instead of an interval, such as the rate of fixed work over its rounds, gets half of that range.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_data::results::Class;
+use consensus_bench_data::results::{Class, NumberKind};
 use serde::Serialize;
 
 use super::{ExportError, ExportedFile, ExportedNumber, Remark};
@@ -68,7 +69,7 @@ struct Interval {
     upper_bound: f64,
 }
 
-/// A time in nanoseconds with its confidence interval. If `throughput` is set, it is the time per element.
+/// A time in nanoseconds with its confidence interval or its range. If `throughput` is set, it is the time per element.
 struct TimeEstimate {
     value: f64,
     interval: (f64, f64),
@@ -98,14 +99,16 @@ pub(super) fn files(
 
 fn to_time_estimate(number: &ExportedNumber<'_>) -> Result<TimeEstimate, &'static str> {
     let metric = number.metric;
-    let (lower, upper) = match (number.interval(), metric.class) {
+    let ends = number.qualified.metric.lower.zip(number.qualified.metric.upper);
+    let ends = ends.filter(|(lower, upper)| lower.is_finite() && upper.is_finite());
+    let (lower, upper) = match (ends, metric.class) {
         _ if !number.qualified.kind.is_value() => {
             return Err("it is a bound, and critcmp would show it as a value");
         }
         _ if number.qualified.success.is_some_and(|success| success < 1.0) => {
             return Err("some of its requests failed, which critcmp can't show");
         }
-        (Some(interval), _) => interval,
+        (Some(ends), _) => ends,
         // An exact metric never varies, so it needs no interval.
         (None, Class::Exact) => (metric.value, metric.value),
         (None, _) => return Err("it has no interval, and critcmp would show it as certain"),
@@ -126,7 +129,8 @@ fn to_time_estimate(number: &ExportedNumber<'_>) -> Result<TimeEstimate, &'stati
 fn benchmark<'a>(baseline: &'a str, number: &ExportedNumber<'a>, time: TimeEstimate) -> Benchmark<'a> {
     let full_id = number.id();
     let (lower, upper) = time.interval;
-    let standard_error = (upper - lower) / (2.0 * Z_SCORE_95);
+    let errors_to_end = if number.qualified.kind == NumberKind::Range { 1.0 } else { Z_SCORE_95 };
+    let standard_error = (upper - lower) / (2.0 * errors_to_end);
     let estimate = |point_estimate, lower_bound, upper_bound| Estimate {
         confidence_interval: Interval { confidence_level: 0.95, lower_bound, upper_bound },
         point_estimate,

@@ -1,9 +1,11 @@
 //! Checks every format against a schema, against its expected structure, or with the tool itself if it is installed.
 
 use std::path::Path;
+use std::process::Command;
 
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric::{Key, THROUGHPUT_PER_S};
 use consensus_bench_data::results::{Better, Class, Outcome};
+use consensus_bench_data::scenario::{Lifespan, Work};
 use proptest::prelude::*;
 use serde_json::Value;
 
@@ -80,6 +82,31 @@ fn critcmp_gets_times_and_throughputs() {
     insta::assert_snapshot!(snapshot_text(&exported(&samples::recorded(), ToolFormat::Critcmp)));
 }
 
+/// Returns a run of fixed work, whose rate has the range of its rounds.
+fn fixed_work() -> NamedRuns {
+    let mut recorded = samples::recorded();
+    recorded.runs[0].results.truncate(1);
+    let row = &mut recorded.runs[0].results[0];
+    row.scenario.work = Work::FixedWork(Lifespan::default());
+    row.phases.clear();
+    row.metrics = vec![Metric::measured(THROUGHPUT_PER_S, 400e3, Some((250e3, 500e3)), 5)];
+    recorded
+}
+
+#[test]
+fn critcmp_gets_the_rate_of_fixed_work_with_half_its_range() {
+    let text = &exported(&fixed_work(), ToolFormat::Critcmp).files[0].text;
+    let file: Value = serde_json::from_str(text).unwrap();
+    let estimates = &file["benchmarks"]["high_load/raft-rs/throughput_per_s"]["criterion_estimates_v1"];
+    assert_eq!(["mean", "std_dev"].map(|name| &estimates[name]["point_estimate"]), [2_500.0, 1_000.0]);
+
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("numbers.json");
+    std::fs::write(&path, text).unwrap();
+    let Some(table) = critcmp(&[&path], folder.path()) else { return };
+    assert!(table.contains("2.5±1.00µs") && table.contains("390.6 KElem/sec"), "{table}");
+}
+
 /// Checks `text` against the OpenMetrics grammar (metadata, samples and the end marker) and returns the errors.
 fn open_metrics_errors(text: &str) -> Vec<String> {
     let name = "[a-zA-Z_][a-zA-Z0-9_]*";
@@ -113,6 +140,27 @@ fn prometheus_gets_a_family_for_each_metric() {
         assert!(!open_metrics_errors(wrong).is_empty(), "{wrong}");
     }
     insta::assert_snapshot!(snapshot_text(&export));
+}
+
+#[test]
+fn the_parser_of_prometheus_itself_reads_every_number() {
+    const READER: &str = "import sys
+from prometheus_client.openmetrics.parser import text_fd_to_metric_families as read
+for family in read(open(sys.argv[1], encoding='utf-8')):
+    for sample in family.samples:
+        print(sample.name, ascii(sample.labels['protocol']), sample.value)";
+    skip::unless!(skip::has("/usr/bin/python3 -c 'import prometheus_client'", "python3-prometheus-client"));
+    let mut recorded =
+        NamedRuns { name: "all".into(), runs: vec![consensus_bench_data::files::sample_run()] };
+    recorded.runs[0].results[0].protocol = "a\"b\\c\nd".into();
+    let file = exported(&recorded, ToolFormat::OpenMetrics).files.remove(0);
+    let saved = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&saved, &file.text).unwrap();
+    let output = Command::new("/usr/bin/python3").args(["-c", READER]).arg(saved.path()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let samples = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(samples.lines().count(), file.text.lines().filter(|line| !line.starts_with('#')).count());
+    assert!(samples.contains(r#"consensus_bench_throughput_per_s 'a"b\\c\nd' 24040"#), "{samples}");
 }
 
 #[test]
@@ -222,7 +270,10 @@ proptest! {
         prop_assert_eq!(open_metrics_errors(&open_metrics.files[0].text), Vec::<String>::new());
         let critcmp: Value = serde_json::from_str(&exported(ToolFormat::Critcmp).files[0].text).unwrap();
         for (name, benchmark) in critcmp["benchmarks"].as_object().unwrap() {
-            prop_assert_eq!(&benchmark["criterion_benchmark_v1"]["full_id"], name);
+            // A value that looks like a private path is shortened.
+            if shared_text(name) == *name {
+                prop_assert_eq!(&benchmark["criterion_benchmark_v1"]["full_id"], name);
+            }
             for estimate in ["mean", "median", "median_abs_dev", "std_dev"] {
                 let estimate = &benchmark["criterion_estimates_v1"][estimate];
                 for number in ["point_estimate", "standard_error"] {
