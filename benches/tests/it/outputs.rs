@@ -1,6 +1,6 @@
 //! Tests `--output`: standard output must contain the file and nothing else.
 
-use crate::place::Place;
+use crate::place::{Place, text};
 
 const RUN: &[u8] = consensus_bench_data::files::SAMPLE;
 
@@ -71,4 +71,33 @@ fn a_history_that_was_not_checked_has_its_own_exit_code() {
     assert_eq!(output.status.code(), Some(7));
     let said = String::from_utf8(output.stdout).unwrap();
     assert!(said.contains("safety was not checked for the set: nothing was read"), "{said}");
+}
+
+#[test]
+fn what_jepsen_leaves_is_imported_or_gets_its_true_reason() {
+    const READ: &str =
+        "{:type :invoke, :f :read, :value nil, :process 0}\n{:type :ok, :f :read, :value nil, :process 0}\n";
+    const RESULTS: &str = "{:linear {:valid? false,\n :op {:process 0, :type :ok, :f :read, :value 3},\n \
+                           :model #knossos.model.Inconsistent{:msg \"can't read 3\"}},\n :valid? false}";
+    let place = Place::new();
+    let test = place.path().join("store/latest");
+    std::fs::create_dir_all(&test).unwrap();
+    for (name, content) in [("history.edn", READ), ("results.edn", RESULTS), ("test.edn", "{:name \"etcd\"}")]
+    {
+        std::fs::write(test.join(name), content).unwrap();
+    }
+    std::fs::write(test.join("rate.png"), b"\x89PNG\r\n\x1a\n\0").unwrap();
+    for path in ["store", "store/latest", "store/latest/history.edn"] {
+        let shown = text(&place.run(&format!("import {path}")).stdout);
+        assert!(shown.contains("not checked for the reads: nothing was written"), "{path}: {shown}");
+    }
+    for (path, reason) in [
+        ("store/latest/results.edn", "import the history.edn beside it"),
+        ("store/latest/test.edn", "not a file that can be imported"),
+        ("store/latest/rate.png", "save the file as UTF-8"),
+        (".", "a folder without Jepsen's history.edn"),
+    ] {
+        let error = place.refuses(&format!("import {path}"), 2);
+        assert!(error.contains(reason), "{error}");
+    }
 }

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use crate::import::{
-    Imported, Options, ViolationReport, findings_page, import, imported_table, put_beside, put_files_beside,
+    Imported, Options, ViolationReport, file_of, findings_page, import, imported_table, put_beside,
+    put_files_beside,
 };
 use clap::{Args, ValueEnum};
 use consensus_bench_data::escape::printable;
@@ -19,7 +20,7 @@ use consensus_bench_command::store;
 /// The arguments of `import`.
 #[derive(Args)]
 pub struct Import {
-    /// An HdrHistogram log, a history of operations (JSON, or what Jepsen writes), or a result of etcd's benchmark, k6,
+    /// An HdrHistogram log, a history of operations (JSON, or Jepsen's file or folder), or a result of etcd's benchmark, k6,
     /// the OpenMessaging Benchmark or YCSB; also compressed with gzip
     #[arg(required = true)]
     files: Vec<PathBuf>,
@@ -93,7 +94,8 @@ impl Import {
         };
         // Resolve the destination first, because reading the files may take a long time.
         let folder = self.beside.as_deref().map(run_folder).transpose()?;
-        let read: Vec<_> = self.files.iter().map(|file| import(file, &options)).collect();
+        let files: Vec<_> = self.files.iter().map(|path| file_of(path)).collect();
+        let read: Vec<_> = files.iter().map(|file| import(file, &options)).collect();
         let has_violation = read.iter().flatten().any(|(imported, _)| imported.is_unsafe());
         if has_violation {
             record_violation();
@@ -127,7 +129,7 @@ impl Import {
             EXIT_OK
         };
         if let Some(folder) = folder.filter(|_| imported.len() == self.files.len()) {
-            let names = self.attach_to_run(&folder, imported)?.join(", ");
+            let names = self.attach_to_run(&folder, files, imported)?.join(", ");
             let run = self.beside.as_deref().unwrap_or_default();
             let hint = with_own_command(format!("`cargo consensus-bench report {run}` shows them"));
             say!("kept with {run} as {}; {hint}", printable(&names));
@@ -136,10 +138,15 @@ impl Import {
     }
 
     /// Stores the imported results in a run's folder and returns the names under which they are stored.
-    fn attach_to_run(&self, folder: &Path, imported: Vec<Imported>) -> Result<Vec<String>, FileError> {
+    fn attach_to_run(
+        &self,
+        folder: &Path,
+        files: Vec<PathBuf>,
+        imported: Vec<Imported>,
+    ) -> Result<Vec<String>, FileError> {
         match &self.name {
             Some(name) => put_beside(folder, imported).map(|()| vec![name.clone()]),
-            None => put_files_beside(folder, self.files.iter().cloned().zip(imported).collect()),
+            None => put_files_beside(folder, files.into_iter().zip(imported).collect()),
         }
     }
 }

@@ -41,15 +41,31 @@ const FIELDS: [&str; 4] = ["process", "type", "f", "value"];
 const SNIFFED_CHARS: usize = 1_000;
 
 pub(super) fn read(text: &str, options: &Options) -> Option<Result<ParsedFile, String>> {
-    let is_entry = match Entries::new(text).next()? {
-        Ok((_, form)) => FIELDS.iter().filter(|name| form.field(name).is_some()).count() >= 2,
+    let is_history = match Entries::new(text).next()? {
+        Ok((_, form)) => is_entry(&form),
         Err(_) => {
             let begins: String = text.trim_start().chars().take(SNIFFED_CHARS).collect();
             begins.starts_with(['{', '[', '('])
                 && [":type", "\"process\""].iter().any(|name| begins.contains(name))
         }
     };
-    is_entry.then(|| parse_and_check(Entries::new(text), options))
+    is_history.then(|| parse_and_check(Entries::new(text), options))
+}
+
+fn is_entry(form: &ParsedValue) -> bool {
+    FIELDS.iter().filter(|name| form.field(name).is_some()).count() >= 2
+}
+
+/// Returns whether a text begins with a map in EDN, whose keys are keywords.
+pub(super) fn is_edn_map(text: &str) -> bool {
+    text.trim_start().strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with(':'))
+}
+
+/// Returns whether a text is Jepsen's `results.edn`. It may quote operations, but is none.
+pub(super) fn is_verdict_of_jepsen(text: &str) -> bool {
+    is_edn_map(text)
+        && !matches!(Entries::new(text).next(), Some(Ok((_, form))) if is_entry(&form))
+        && text.contains(":valid?")
 }
 
 /// Reads a history with one entry in each line.

@@ -36,6 +36,7 @@ use thiserror::Error;
 
 pub use beside::beside;
 pub(crate) use beside::{put_beside, put_files_beside};
+pub(crate) use file::file_of;
 pub(crate) use finding::{ViolationReport, findings_page};
 pub(crate) use text::imported_table;
 pub use text::{HEADS, cells, safety};
@@ -231,6 +232,10 @@ pub fn parse(path: &Path, text: &str, options: &Options) -> Result<Imported, Imp
 
 fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<ViolationReport>), ImportError> {
     let stem = || path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    let unusable = |reason: &str| Err(ImportError::Unusable { path: path.into(), reason: printable(reason) });
+    if history::is_verdict_of_jepsen(text) {
+        return unusable("it is Jepsen's verdict, and not its operations: import the history.edn beside it");
+    }
     for (index, Reader { tool, read, skips_lines, .. }) in READERS.into_iter().enumerate() {
         let Some(found) = read(text, options) else { continue };
         let damaged = |reason: String| {
@@ -252,13 +257,12 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Vio
         let name = options.name.clone().unwrap_or_else(stem);
         return Ok((Imported { name, tool: tool.into(), rows, verdict }, findings));
     }
-    let unusable = |reason: &str| Err(ImportError::Unusable { path: path.into(), reason: printable(reason) });
     if text.trim().is_empty() {
         return unusable("it is empty");
     }
     // The text may be one JSON value or a sequence of values.
     let damage = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>().find_map(Result::err);
-    match damage.filter(|_| text.trim_start().starts_with('{')) {
+    match damage.filter(|_| text.trim_start().starts_with('{') && !history::is_edn_map(text)) {
         Some(error) => unusable(&format!("damaged or truncated JSON: {error}")),
         None => Err(ImportError::Unknown { path: path.into() }),
     }

@@ -228,9 +228,9 @@ impl YcsbRun {
                 }
             })
             .collect();
-        // The rate of all requests adds something only if the other rows have none.
+        // It is not the sum of the other rates, because a read-modify-write also counts as a read and as an update.
         let per_s = self.overall.get("throughput(ops/sec)").copied();
-        if per_s.is_some() && rows.iter().all(|row| row.per_s.is_none()) {
+        if per_s.is_some() {
             rows.push(ImportedRow { requests: OVERALL.into(), per_s, ..ImportedRow::default() });
         }
         (!rows.is_empty() || !self.overall.is_empty()).then(|| rows.into())

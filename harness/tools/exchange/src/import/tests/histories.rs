@@ -148,7 +148,7 @@ fn a_register_that_needs_an_initial_value_is_checked_only_with_it() {
         unknown,
         Unsafe("the read invoked in line 1 returned 77, which was never written"),
     );
-    assert_verdict("0 :invoke :read nil\n0 :ok :read nil", Unchecked("the operations read"));
+    assert_verdict("0 :invoke :read nil\n0 :ok :read nil", Unchecked("the reads: nothing was written"));
 }
 
 #[test]

@@ -30,7 +30,8 @@ const YCSB: &str = "Command line: -t\n[OVERALL], RunTime(ms), 2000\n[OVERALL], T
 #[test]
 fn ycsb_has_times_with_and_without_waiting() {
     let imported = import_text(YCSB).unwrap();
-    assert_eq!((imported.tool.as_str(), imported.name.as_str(), imported.rows.len()), ("YCSB", "file", 2));
+    assert_eq!((imported.tool.as_str(), imported.name.as_str(), imported.rows.len()), ("YCSB", "file", 3));
+    assert_eq!(row(&imported, "OVERALL").per_s, Some(500.0));
     let read = row(&imported, "READ");
     assert_eq!((read.with_waiting, read.per_s, read.success), (Some(false), Some(300.0), Some(0.99)));
     assert_eq!((ns(read, 99.0), ns(read, 100.0)), (295e3, 9e6));

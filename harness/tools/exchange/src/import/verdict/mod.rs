@@ -144,6 +144,8 @@ pub(super) fn check_history(
         checker.mark_unchecked("the answers: no operation succeeded");
     } else if operations.iter().all(|operation| operation.action == OperationKind::Transact) {
         transactions::check(&mut checker, &operations, options.promise);
+    } else if operations.iter().all(|operation| operation.action == OperationKind::Read) {
+        checker.mark_unchecked("the reads: nothing was written, so there is nothing to compare them with");
     } else {
         checker.check_objects(operations);
     }
