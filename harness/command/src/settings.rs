@@ -65,7 +65,7 @@ fn parse_lists(settings: &[String]) -> Result<Vec<(String, Vec<f64>)>, Failure> 
     for setting in settings {
         let (name, values) = parse_list(setting).ok_or_else(|| {
             let form = match setting.contains(',') {
-                true => "a list of numbers, as in NAME=1,8,64; repeat `--set` for each setting",
+                true => "a list of numbers, as in NAME=1,8,64, each without a comma; repeat `--set` for each setting",
                 false => "NAME=VALUE with a number as the value",
             };
             Failure::usage(format!("`--set {setting}` is not {form}"))
@@ -84,8 +84,12 @@ fn parse_lists(settings: &[String]) -> Result<Vec<(String, Vec<f64>)>, Failure> 
 fn parse_list(setting: &str) -> Option<(String, Vec<f64>)> {
     let (name, list) = setting.split_once('=')?;
     let mut values = Vec::new();
-    for text in list.split(',') {
-        let value: f64 = text.trim().parse().ok()?;
+    for (index, typed) in list.split(',').enumerate() {
+        // `10,000` is one number, and no list of 10 and 0.
+        if index > 0 && typed.len() == 3 && typed.starts_with('0') && typed.parse::<u16>().is_ok() {
+            return None;
+        }
+        let value = text::typed_number(name.trim(), typed)?;
         values.extend(Some(value).filter(|value| !values.contains(value)));
     }
     Some((name.trim().into(), values))
@@ -162,6 +166,14 @@ mod tests {
     fn a_later_value_replaces_a_value_but_no_list() {
         assert_eq!(parse(&["a=1".into(), "a=2".into()]).unwrap()["a"], 2.0);
         assert!(combinations(&["a=1,2".into(), "a=3".into()]).unwrap_err().message.contains("given twice"));
+    }
+
+    #[test]
+    fn values_may_have_units_and_switches_words() {
+        let all = combinations(&["linger_us=50,2ms".into(), "pre_vote_flag=false".into()]).unwrap();
+        assert_eq!((all[1]["linger_us"], all[1]["pre_vote_flag"]), (2_000.0, 0.0));
+        assert_eq!(combinations(&["linger_us=10,0,0.5,100".into()]).unwrap().len(), 4);
+        assert!(combinations(&["linger_us=10,000".into()]).unwrap_err().message.contains("without a comma"));
     }
 
     #[test]

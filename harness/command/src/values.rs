@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::text::typed_number;
+
 /// Parses a time with its unit, as in `500ms`, `1.5s` or `10m`.
 pub fn time(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|_| "write a time with its unit, as in 500ms, 90s or 5m".into())
@@ -45,10 +47,9 @@ pub fn percent_up_to(most: f64) -> impl Fn(&str) -> Result<f64, String> + Clone 
     }
 }
 
-/// Parses a number of requests per second, as in `500` or `500/s`. The caller checks its range.
+/// Parses a number of requests per second, as in `500`, `500/s` or `10k`. The caller checks its range.
 pub fn rate(text: &str) -> Result<f64, String> {
-    let rate = text.trim().trim_end_matches("/s").parse();
-    rate.map_err(|_| "expected a number of requests per second".into())
+    typed_number("rate_per_s", text).ok_or_else(|| "expected a number of requests per second".into())
 }
 
 #[cfg(test)]
@@ -80,6 +81,6 @@ mod tests {
         let percent = percent_up_to(100.0);
         assert_eq!((percent("50"), percent(" 2.5%")), (Ok(50.0), Ok(2.5)));
         assert!(["101", "-1", "nan", "%"].into_iter().all(|text| percent(text).is_err()));
-        assert_eq!((rate("500"), rate("500/s")), (Ok(500.0), Ok(500.0)));
+        assert_eq!((rate("500"), rate("500/s"), rate("2.5k")), (Ok(500.0), Ok(500.0), Ok(2_500.0)));
     }
 }

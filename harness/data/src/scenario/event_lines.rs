@@ -72,7 +72,7 @@ mod tests {
             (slow("at_ms = 5"), "line 12 ", "; write `at_s` instead"),
             (slow("jitter_ms = 5"), "line 12 ", "`jump_ms`"),
             (slow("after_s = 5"), "line 12 ", "; it belongs in `[scenario.measure]`"),
-            (slow("for_s = '5'"), "line 12 ", "without a decimal point"),
+            (slow("for_s = '5'"), "line 12 ", "write `for_s = 5`"),
             (slow("for_s = 0"), "line 9: event 2 (disk_slow_leader): for_s = 0", "0.05 to 3600"),
             (second("kind = 'nap'"), "line 10 (`kind = 'nap'`): kind: unknown variant", "faults.md lists all"),
             (second("target = 'leader'"), "line 9 ", "missing field `kind`"),

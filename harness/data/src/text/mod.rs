@@ -4,7 +4,9 @@ use std::time::Duration;
 
 mod lines;
 mod nearest;
+mod rewritten;
 mod toml_file;
+mod typed;
 
 pub(crate) use consensus_bench_common::text::to_utf_8;
 pub use consensus_bench_common::text::{as_saved, decode, read};
@@ -12,6 +14,7 @@ pub use lines::Lines;
 pub use nearest::{did_you_mean, offer};
 pub(crate) use toml_file::explain_error;
 pub use toml_file::{at_key, parse, parse_over};
+pub use typed::typed_number;
 
 /// Parses an age such as `7d`. A bare `m` is rejected, because a user who meant months would lose everything older than
 /// that many minutes.

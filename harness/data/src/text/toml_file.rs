@@ -9,6 +9,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error};
 
 use super::Lines;
+use super::rewritten::{NUMBER_TYPES, rewritten};
 use crate::escape::printable;
 
 /// The maximum number of characters of a file's line that an error message shows.
@@ -41,7 +42,7 @@ pub fn parse_over<T: DeserializeOwned + JsonSchema>(text: &str, defaults: &str) 
             return Err(explain_error::<T>(&error, text));
         };
         let message = format!("`{}`: {}", key.name, error.message().trim());
-        Err(format_at_offset(text, Some(key.offset), &message) + &remedy::<T>(&error, text))
+        Err(format_at_offset(text, Some(key.offset), &message) + &remedy::<T>(&error, text, Some(key.offset)))
     })
 }
 
@@ -90,7 +91,7 @@ fn find_wrong_value<T: DeserializeOwned>(
 
 /// Formats a parse error for a file of type `T`, with its line and a suggested fix.
 pub(crate) fn explain_error<T: JsonSchema>(error: &Error, text: &str) -> String {
-    one_line(error, text) + &remedy::<T>(error, text)
+    one_line(error, text) + &remedy::<T>(error, text, error.span().map(|span| span.start))
 }
 
 fn line_at(text: &str, offset: usize) -> usize {
@@ -132,8 +133,9 @@ fn format_at_offset(text: &str, offset: Option<usize>, message: &str) -> String 
     printable(&reason)
 }
 
-/// Returns a suggested fix to append to the parser's message, or an empty string if there is none.
-fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
+/// Returns a suggested fix to append to the parser's message, or an empty string if there is none. `offset` is the place of
+/// the mistake.
+fn remedy<T: JsonSchema>(error: &Error, text: &str, offset: Option<usize>) -> String {
     let schema = schemars::schema_for!(T).to_value();
     let mut tables = SchemaIndex { schema: &schema, keys: Vec::new() };
     tables.collect_keys(&schema, &Table::default());
@@ -147,6 +149,7 @@ fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
     let remedy = remedy
         .or_else(|| suggest_spelling(error))
         .or_else(|| suggest_list(error))
+        .or_else(|| suggest_value(error, text, offset?))
         .or_else(|| suggest_quotes(error, text));
     let remedy = remedy.or_else(|| {
         is_number_error(error, text)
@@ -234,6 +237,21 @@ fn suggest_list(error: &Error) -> Option<String> {
     Some(printable(&format!("write a list, as in [{}]", words.map(item).collect::<Vec<_>>().join(", "))))
 }
 
+/// Suggests the form of a value that has the wrong type, or is no TOML.
+fn suggest_value(error: &Error, text: &str, offset: usize) -> Option<String> {
+    let expected = expected_type(error);
+    if expected.is_none() && (DeTable::parse(text).is_ok() || error.message().contains("duplicate key")) {
+        return None;
+    }
+    rewritten(text, offset, expected)
+}
+
+/// Returns the type that a value should have had, if the error is about its type.
+fn expected_type(error: &Error) -> Option<&str> {
+    let (_, rest) = error.message().split_once("invalid type: ")?;
+    Some(rest.rsplit_once(", expected ")?.1.trim())
+}
+
 /// Suggests writing a table that is only implied by the header of a subtable, and therefore lacks its own keys.
 fn suggest_parent_table(error: &Error, text: &str) -> Option<String> {
     let key = error.message().strip_prefix("missing field ")?.trim();
@@ -252,10 +270,8 @@ fn unknown_key(error: &Error) -> Option<&str> {
 /// Returns whether the error concerns a value that should be a number or was meant as one: `1s`, `0,5`, `"3"`, `1e3`.
 fn is_number_error(error: &Error, text: &str) -> bool {
     let message = error.message();
-    if let Some((_, expected)) =
-        message.split_once("invalid type: ").and_then(|(_, rest)| rest.rsplit_once(", expected "))
-    {
-        return ["usize", "u64", "u32", "u16", "f64"].contains(&expected);
+    if let Some(expected) = expected_type(error) {
+        return NUMBER_TYPES.contains(&expected);
     }
     let line =
         error.span().and_then(|span| text.get(..span.start)).map_or(0, |before| before.matches('\n').count());
