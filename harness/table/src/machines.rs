@@ -1,7 +1,7 @@
 //! The note on the simulated machines that accompanies a table in virtual time.
 
 use consensus_bench_data::results::ScenarioResult;
-use consensus_bench_data::scenario::{Deployment, StorageConfig};
+use consensus_bench_data::scenario::{CardRate, Deployment, StorageConfig};
 use consensus_bench_data::topology;
 
 use crate::{election_time_out, quantity};
@@ -46,6 +46,12 @@ pub fn describe_machine(deployment: &Deployment) -> String {
     let rate = |bytes_per_s: f64| quantity::in_unit(bytes_per_s, "bytes") + "/s";
     let card = match deployment.card() {
         None => "an unlimited network card".into(),
+        Some(card) if card.incoming == CardRate::UNLIMITED => {
+            format!("a network card of {} out", rate(card.outgoing))
+        }
+        Some(card) if card.outgoing == CardRate::UNLIMITED => {
+            format!("a network card of {} in", rate(card.incoming))
+        }
         Some(card) if card.incoming == card.outgoing => {
             format!("a network card of {} each way", rate(card.outgoing))
         }

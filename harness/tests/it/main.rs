@@ -3,6 +3,7 @@
 
 mod blocks;
 mod browser;
+mod defaults;
 mod explore;
 mod heap;
 mod history;

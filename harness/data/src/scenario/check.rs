@@ -116,20 +116,22 @@ impl Checker<'_> {
     }
 
     fn check_timing(&self, timing: &TimingConfig) -> Result<(), ScenarioError> {
-        self.check_range("timing.heartbeat_ms", timing.heartbeat_ms, 1.0, 60_000.0, "1 to 60000")?;
-        let above = timing.election_min_ms > timing.heartbeat_ms && timing.election_min_ms <= 600_000.0;
+        let &TimingConfig { heartbeat_ms, election_min_ms, election_max_ms } = timing;
+        if heartbeat_ms != 0.0 {
+            self.check_range("timing.heartbeat_ms", heartbeat_ms, 1.0, 60_000.0, "1 to 60000")?;
+        }
+        let follows = |ms: f64, earlier_ms: f64| ms == 0.0 || ms > earlier_ms && ms <= 600_000.0;
         self.require(
-            above,
+            follows(election_min_ms, heartbeat_ms),
             "timing.election_min_ms",
-            timing.election_min_ms,
+            election_min_ms,
             "more than heartbeat_ms and at most 600000",
         )?;
-        let above = timing.election_max_ms > timing.election_min_ms && timing.election_max_ms <= 600_000.0;
         self.require(
-            above,
+            follows(election_max_ms, election_min_ms.max(heartbeat_ms)),
             "timing.election_max_ms",
-            timing.election_max_ms,
-            "more than election_min_ms and at most 600000",
+            election_max_ms,
+            "more than election_min_ms and heartbeat_ms, and at most 600000",
         )
     }
 
@@ -186,12 +188,6 @@ impl Checker<'_> {
             "0 to 1000000000",
         )?;
         self.check_memory(scenario, plan)?;
-        // Requests that are in flight when counting begins have already sent their messages. If there were more of them
-        // than counted commits, a commit would appear to cost nothing.
-        let most = plan.clients.last().copied().unwrap_or(1);
-        let given = format!("{most} with {} commits", plan.commits);
-        let allowed = "1 to `commits`: ask for fewer clients, or count more commits";
-        self.require(most as u64 <= plan.commits, "measure.clients", given, allowed)?;
         self.check_costs(plan)?;
         self.require(!plan.topologies.is_empty(), "measure.topologies", "[]", "at least one topology")?;
         let largest = plan.replicas.last().copied().unwrap_or(1);
@@ -339,22 +335,6 @@ impl Checker<'_> {
 #[cfg(test)]
 mod tests {
     use crate::scenario::Scenarios;
-
-    #[test]
-    fn more_clients_than_counted_commits_are_refused_with_the_limit() {
-        let with = |clients: usize| {
-            let text = format!(
-                "[[scenario]]\nname = \"h\"\n[scenario.measure]\nkind = \"exact\"\nclients = [64, {clients}]"
-            );
-            Scenarios::parse("s.toml", &text).map(drop).map_err(|error| error.to_string())
-        };
-        assert_eq!(with(2_000), Ok(()));
-        assert_eq!(
-            with(4_096).unwrap_err(),
-            "s.toml: scenario `h`: measure.clients = 4096 with 2000 commits; expected 1 to `commits`: ask \
-             for fewer clients, or count more commits"
-        );
-    }
 
     #[test]
     fn scenarios_too_large_for_memory_are_refused_with_the_limit() {

@@ -186,14 +186,13 @@ impl Scenario {
 
     /// Returns the effective failure-detection times.
     pub fn timing(&self) -> Timing {
-        match &self.timing {
-            Some(timing) => Timing {
-                heartbeat: millis(timing.heartbeat_ms),
-                election_min: millis(timing.election_min_ms),
-                election_max: millis(timing.election_max_ms),
-            },
-            None => Timing::for_delay(millis(self.network.delay_ms + self.network.jitter_ms)),
-        }
+        self.timing_for_delay(millis(self.network.delay_ms + self.network.jitter_ms))
+    }
+
+    /// Returns the failure-detection times on links with this one-way delay.
+    pub fn timing_for_delay(&self, one_way: Duration) -> Timing {
+        let usual = Timing::for_delay(one_way);
+        self.timing.map_or(usual, |stated| stated.over(usual))
     }
 
     /// Returns the timeout of a request.

@@ -33,10 +33,21 @@ pub enum CardRate {
     /// A separate rate for each direction.
     Each {
         /// The rate at which the replica receives.
+        #[serde(default = "unlimited")]
         r#in: f64,
         /// The rate at which the replica sends.
+        #[serde(default = "unlimited")]
         out: f64,
     },
+}
+
+impl CardRate {
+    /// The highest rate, which limits nothing. A direction that is left out has it.
+    pub const UNLIMITED: f64 = 1e15;
+}
+
+fn unlimited() -> f64 {
+    CardRate::UNLIMITED
 }
 
 fn one() -> usize {

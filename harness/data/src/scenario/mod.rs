@@ -16,6 +16,7 @@ mod procedure;
 mod ranges;
 pub(crate) mod stored;
 mod tables;
+mod timing;
 mod topologies;
 mod work;
 
@@ -41,6 +42,7 @@ pub use measure::{
 pub use named::Named;
 pub use place::Place;
 pub use procedure::Procedure;
+pub use timing::TimingConfig;
 pub use work::{Lifespan, Work, disk_faults};
 pub(crate) use work::{joining_events, member_changes};
 
@@ -107,18 +109,6 @@ impl StorageConfig {
             StorageConfig::Wal => "wal",
         }
     }
-}
-
-/// Failure-detection times.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct TimingConfig {
-    /// The interval between heartbeats.
-    pub heartbeat_ms: f64,
-    /// The minimum election timeout.
-    pub election_min_ms: f64,
-    /// The maximum election timeout.
-    pub election_max_ms: f64,
 }
 
 /// The reason why a scenario cannot be used. The message is one line that names the file, the key and the remedy.

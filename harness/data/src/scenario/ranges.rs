@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::check::Checker;
 use super::topologies::Topologies;
-use super::{Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Work};
+use super::{CardRate, Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Work};
 use super::{FaultKind, FaultTarget, Procedure, ScenarioError, StorageConfig};
 use crate::escape::escape_value;
 use crate::scenario::Scenario;
@@ -55,7 +55,7 @@ fn check_deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> 
         let key = "deployment.card_bytes_per_s";
         [card.incoming, card.outgoing]
             .iter()
-            .try_for_each(|&rate| checker.check_range(key, rate, 1e3, 1e15, "1000 to 1e15"))?;
+            .try_for_each(|&rate| checker.check_range(key, rate, 1e3, CardRate::UNLIMITED, "1000 to 1e15"))?;
         let moves_state =
             work.events().any(|event| matches!(event.kind, EventKind::Join | EventKind::Return));
         let allowed = "no value with `join` or `return`, whose time-outs depend on the topology's `bandwidth_bytes_per_s`";

@@ -1,7 +1,9 @@
 //! The TOML tables of a scenario file, and their conversion to a scenario.
 
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 
 use super::measure::{
     default_after, default_before, default_cycles, default_fault_rate, default_for, default_seeds,
@@ -37,7 +39,7 @@ pub(super) struct ScenarioTable {
     deployment: Option<Deployment>,
     storage: Option<StorageConfig>,
     timing: Option<TimingConfig>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "measure_or_default")]
     measure: MeasureTable,
     target: Option<Target>,
     hooks: Option<Hooks>,
@@ -70,6 +72,26 @@ enum MeasureTable {
     VirtualDisks(EventsTable),
     VirtualMembers(EventsTable),
     VirtualJoining(EventsTable),
+}
+
+/// Reads `[scenario.measure]`, which has the default kind if it is empty. Serde has no default for a tag.
+fn measure_or_default<'de, D: Deserializer<'de>>(deserializer: D) -> Result<MeasureTable, D::Error> {
+    struct Keys;
+    impl<'de> Visitor<'de> for Keys {
+        type Value = MeasureTable;
+
+        fn expecting(&self, formatter: &mut std::fmt::Formatter) -> std::fmt::Result {
+            formatter.write_str("a table, as in `measure = { kind = \"latency\" }`")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, keys: A) -> Result<MeasureTable, A::Error> {
+            if keys.size_hint() == Some(0) {
+                return Ok(MeasureTable::default());
+            }
+            MeasureTable::deserialize(MapAccessDeserializer::new(keys))
+        }
+    }
+    deserializer.deserialize_any(Keys)
 }
 
 #[derive(Deserialize, JsonSchema)]

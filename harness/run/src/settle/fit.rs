@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use consensus_bench_data::scenario::{
-    Deployment, Event, ExactPlan, Scenario, Sweep, Target, TimingConfig, TransportKind, Work,
+    Deployment, Event, ExactPlan, Scenario, Sweep, Target, TransportKind, Work,
 };
 use consensus_bench_data::topology;
 use protocol_core::{Descriptor, Order, Timing};
@@ -91,7 +91,7 @@ fn adapt_to_gossip(scenario: &mut Scenario) {
 /// every open command for every peer. Otherwise the run would measure an overloaded leader's elections instead of its
 /// bandwidth.
 fn extend_timeouts_for_backlog(scenario: &mut Scenario) {
-    let card = scenario.deployment.as_ref().and_then(Deployment::card).filter(|_| scenario.timing.is_none());
+    let card = scenario.deployment.as_ref().and_then(Deployment::card);
     let (Some(card), Work::Exact(exact)) = (card, &scenario.work) else { return };
     let [clients, replicas] = [&exact.clients, &exact.replicas].map(|all| all.last().copied().unwrap_or(1));
     let bytes = clients * scenario.payload_bytes * replicas.saturating_sub(1);
@@ -100,9 +100,10 @@ fn extend_timeouts_for_backlog(scenario: &mut Scenario) {
     let one_way = known.map(|one| one.largest_one_way(replicas)).max().unwrap_or_default();
     let stretched = Timing::for_delay((one_way + backlog / 2).min(MAX_ONE_WAY_DELAY));
     if stretched.heartbeat >= Timing::for_delay(one_way).heartbeat * 2 {
-        let [heartbeat_ms, election_min_ms, election_max_ms] =
+        let [heartbeat, election_min, election_max] =
             [stretched.heartbeat, stretched.election_min, stretched.election_max]
-                .map(|time| time.as_millis() as f64);
-        scenario.timing = Some(TimingConfig { heartbeat_ms, election_min_ms, election_max_ms });
+                .map(|time| Duration::from_millis(time.as_millis() as u64));
+        let in_whole_ms = Timing { heartbeat, election_min, election_max };
+        scenario.timing = Some(scenario.timing.unwrap_or_default().over(in_whole_ms).into());
     }
 }

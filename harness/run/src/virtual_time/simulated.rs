@@ -13,8 +13,7 @@ pub(crate) const NEVER: Time = Time(u64::MAX);
 
 /// Returns the failure-detection timing of a scenario's cluster on a topology, before settings are applied.
 pub(crate) fn timing(scenario: &Scenario, topology: &Topology, replicas: usize) -> Timing {
-    let slowest = topology.largest_one_way(replicas);
-    scenario.timing.map_or_else(|| Timing::for_delay(slowest), |_| scenario.timing())
+    scenario.timing_for_delay(topology.largest_one_way(replicas))
 }
 
 /// Returns the specification of the job's cluster on a topology. The failure-detection timing follows the slowest
