@@ -219,6 +219,39 @@ fn adapt_meets_no_target_above_the_capacity_however_lax() {
     );
 }
 
+/// A leader that serves 1,000 requests/s.
+const LIMITED: &str = "[[scenario]]\nname = 'limited'\narrivals = 'constant'\n\
+    measure = { kind = 'exact', replicas = [3], rates_per_s = [50, 1100], commits = 500, costs = { request_ns = 1_000_000 } }";
+
+#[test]
+fn a_target_must_hold_at_every_rate_of_the_scenario() {
+    let tune =
+        "tune raft-rs --file s.toml --scenario limited --goal min-p99 --tunable batch_append_flag --blocks 4";
+    let output = Place::with("s.toml", LIMITED).run(&format!("{tune} --target p99<100ms"));
+    assert!(output.status.code() == Some(2) && text(&output.stdout).contains("overloaded"), "{output:?}");
+
+    // At the higher rate a batch fills in 8 ms, and at the lower one it waits for the whole linger.
+    let lingering = "--set linger_us=50000 --set largest_proposal_commands=4 --target p99<30ms";
+    let output =
+        Place::with("s.toml", LIMITED.replace("50, 1100", "500, 50")).run(&format!("{tune} {lingering}"));
+    let told = text(&output.stdout);
+    assert!(output.status.code() == Some(3) && told.contains("is missed: at 50 requests/s"), "{output:?}");
+}
+
+#[test]
+fn an_overload_far_below_one_per_cent_meets_no_target() {
+    let place = Place::with("s.toml", LIMITED);
+    let tune = "tune raft-rs --file s.toml --scenario limited --target p99<990ms";
+    for manner in
+        ["--adapt --tunable max_size_per_msg_bytes", "--goal min-p99 --tunable batch_append_flag --blocks 4"]
+    {
+        for (rate, code) in [(995, 0), (1_002, 2)] {
+            let output = place.run(&format!("{tune} {manner} --rate {rate}"));
+            assert_eq!(output.status.code(), Some(code), "{manner} at {rate}: {}", text(&output.stdout));
+        }
+    }
+}
+
 #[test]
 fn a_load_that_exceeds_the_memory_is_refused_with_its_size() {
     let tune = "tune raft-rs --file s.toml --scenario simulated --target p99<20ms --rate 1000000";

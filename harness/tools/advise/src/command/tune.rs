@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::trial::{Goal, LoadKind, Trial};
+use crate::trial::{Goal, LoadKind, Trial, measured_rates};
 use crate::tune::{
     JudgedTuning, LiveOptions, SearchClock, TargetVerdict, TuneError, TuneOptions, adapt, adaptation_s,
     conditions, job_of_adaptation, judge, longest_time, rates_of_phases, simulated, this_program, tune,
@@ -128,7 +128,8 @@ impl Tune {
             Some(history) => history.known_trials(&conditions)?,
             None => Vec::new(),
         };
-        let line = Steps::limited(&trial.job.id(), longest_time(&trial, &options))
+        let lower_rates = self.lower_rates(&trial);
+        let line = Steps::limited(&trial.job.id(), longest_time(&trial, &options, &lower_rates))
             .announced_if_long("the search")
             .begin(&trial.job.id());
         let mut tried = 0;
@@ -142,13 +143,21 @@ impl Tune {
             let error = history.record_trial(&conditions, trial.goal, &one.settings, found).err();
             unwritten = unwritten.take().or(error);
         });
-        let judged = judge(&trial, &options, tuning?)?;
+        let judged = judge(&trial, &lower_rates, &options, tuning?)?;
         drop(line);
         if let Some(error) = unwritten {
             report_error(format_args!("these trials were not saved for later tunings: {error}"));
         }
         self.print_and_save(&judged, &trial)?;
         Ok(judged.target_verdict.map_or(EXIT_OK, TargetVerdict::exit_code))
+    }
+
+    /// Returns the scenario's rates below that of the search, unless a flag or the goal has chosen another load.
+    fn lower_rates(&self, trial: &Trial) -> Vec<f64> {
+        if self.rate.is_some() || matches!(trial.load, LoadKind::Closed { .. }) {
+            return Vec::new();
+        }
+        measured_rates(&trial.job.scenario).into_iter().skip(1).filter(|&rate| rate > 0.0).collect()
     }
 
     fn open_history(&self) -> Result<History, Failure> {

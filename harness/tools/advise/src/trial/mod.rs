@@ -109,11 +109,22 @@ pub(crate) fn simulation_of(trial: &Trial, seed: u64) -> Result<SimulationSpec, 
     virtual_block::spec(trial, &trial.job, seed)
 }
 
+/// Returns the distinct rates that a scenario measures, from the highest down.
+pub(crate) fn measured_rates(scenario: &Scenario) -> Vec<f64> {
+    let mut rates = match &scenario.work {
+        Work::Exact(plan) => plan.rates_per_s.clone(),
+        _ => scenario.measured_phases().map(|phase| phase.rate_per_s).collect(),
+    };
+    rates.sort_by(|a, b| b.total_cmp(a));
+    rates.dedup();
+    rates
+}
+
 impl Trial {
     /// Creates a trial with the scenario's own load.
     ///
     /// The throughput goal uses a closed loop with the scenario's clients, or with the largest client count of a sweep
-    /// or a virtual-time plan. Other goals use the rate of the measured phase or the plan's first rate, and a closed
+    /// or a virtual-time plan. Other goals use the highest rate of the measured phases or of the plan, and a closed
     /// loop if there is no rate.
     pub fn of(job: Job, goal: Goal) -> Trial {
         let job = job.with_scenario(with_sweep_size(job.scenario.clone()));
@@ -123,10 +134,7 @@ impl Trial {
             Work::Exact(plan) => plan.clients.iter().copied().max(),
             _ => None,
         };
-        let rate = match &work {
-            Work::Exact(plan) => plan.rates_per_s.first().copied(),
-            _ => scenario.measured_rate_per_s(),
-        };
+        let rate = measured_rates(scenario).first().copied();
         let closed = LoadKind::Closed { clients: clients.unwrap_or(scenario.clients).max(1) };
         let load = match rate {
             Some(rate_per_s) if goal != Goal::MaxThroughput => LoadKind::Open { rate_per_s },

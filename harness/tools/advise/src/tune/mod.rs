@@ -244,10 +244,11 @@ pub fn tune(
 }
 
 /// Returns the longest time of a tuning. The blocks that a verdict needs run even if they exceed the budget.
-pub(crate) fn longest_time(trial: &Trial, options: &TuneOptions) -> Duration {
+pub(crate) fn longest_time(trial: &Trial, options: &TuneOptions, lower_rates: &[f64]) -> Duration {
     let block_s = trial.block_s(options.block);
     let confirming_s = confirm::MIN_BLOCKS as f64 * block_s;
-    let judging_s = if trial.target.is_some() { f64::from(verdict::LONG_BLOCKS) * block_s } else { 0.0 };
+    let judged_loads = if trial.target.is_some() { 1 + lower_rates.len() } else { 0 };
+    let judging_s = judged_loads as f64 * f64::from(verdict::LONG_BLOCKS) * block_s;
     let budget_s = options.budget.as_secs_f64();
     let seconds = budget_s.max(SEARCH_SHARE * budget_s + confirming_s) + judging_s;
     Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)

@@ -1,7 +1,7 @@
 //! The verdict on a latency target. Only a target that was seen to hold is a success.
 //!
 //! The blocks of a search are too short for a backlog to build up, and may have run in a simulated twin. The settings
-//! that a tuning ends with are therefore judged by one long block on the scenario's own clock.
+//! that a tuning ends with are therefore judged by a long block at each rate, on the scenario's own clock.
 
 use std::time::Duration;
 
@@ -28,6 +28,9 @@ const MAX_ATTEMPTS: u64 = 3;
 const SEED_OFFSET: u64 = 2_000;
 /// The share of the offered rate by which commits may fall short, beside the chance of arrivals.
 const SHORTFALL_SHARE: f64 = 0.01;
+/// The least overload, as a share of the rate, that a steady rise of response times shows in virtual time. In real time
+/// a machine's capacity varies by more than [`SHORTFALL_SHARE`].
+const LEAST_OVERLOAD_SHARE: f64 = 0.001;
 /// The ratio of p99 to the median below which no backlog grows. One that grows evenly gives a ratio of 2.
 const EVEN_RESPONSES: f64 = 1.5;
 
@@ -74,14 +77,26 @@ pub(super) fn falls_behind(offered_per_s: f64, commits_per_s: f64, seconds: f64)
     commits_per_s < (1.0 - SHORTFALL_SHARE - chance) * offered_per_s
 }
 
+/// Returns the commits per second of a cluster whose response times rose by `rise_ns` in `seconds`.
+pub(super) fn rate_under_backlog(offered_per_s: f64, rise_ns: f64, seconds: f64) -> f64 {
+    offered_per_s / (1.0 + rise_ns / 1e9 / seconds)
+}
+
+/// Returns whether a rate that explains a steady rise of response times in virtual time is too low for the offered one.
+pub(super) fn is_slight_overload(offered_per_s: f64, commits_per_s: f64) -> bool {
+    commits_per_s < (1.0 - LEAST_OVERLOAD_SHARE) * offered_per_s
+}
+
 /// Describes a cluster that falls behind its load.
 pub(super) fn overload_words(commits_per_s: f64) -> String {
     format!("the cluster is overloaded, and commits only {}/s while a backlog grows", count(commits_per_s))
 }
 
-/// Judges the settings that a tuning ends with. Unless they meet the target, the tuning proposes nothing.
+/// Judges the settings that a tuning ends with, under the trial's load and at `lower_rates`. A linger, for example, costs
+/// most where batches don't fill. Unless they meet the target under every load, the tuning proposes nothing.
 pub(crate) fn judge(
     trial: &Trial,
+    lower_rates: &[f64],
     options: &TuneOptions,
     mut tuning: Tuning,
 ) -> Result<JudgedTuning, TuneError> {
@@ -90,18 +105,21 @@ pub(crate) fn judge(
     };
     let changes = tuning.best.iter().flat_map(|best| &best.changes);
     let settings: SettingValues = changes.map(|change| (change.name.clone(), change.to)).collect();
-    let block = LongBlock::of(trial, options.block);
-    let (mut verdict, mut reason) = match block.measure(&settings, target, options.seed) {
-        Ok(sample) => {
-            if tuning.finalists.is_empty() {
-                tuning.now_p99_ns = Some(sample.response_ns_p99).filter(|&p99| p99 >= target.below_ns);
-            }
-            block.judge(&sample, target)
+    let (mut verdict, mut reason, p99_ns) =
+        LongBlock::of(trial, options.block).run(&settings, target, options.seed)?;
+    if tuning.finalists.is_empty() && p99_ns.is_some() {
+        tuning.now_p99_ns = p99_ns.filter(|&p99| p99 >= target.below_ns);
+    }
+    for &rate_per_s in lower_rates {
+        if verdict != TargetVerdict::Met {
+            break;
         }
-        Err(error @ TrialError::Run(RunError::Unsafe(_))) => return Err(error.into()),
-        Err(error) if error.is_the_settings_doing() => (TargetVerdict::NotJudged, error.to_string()),
-        Err(error) => return Err(error.into()),
-    };
+        let lighter = Trial { load: LoadKind::Open { rate_per_s }, ..trial.clone() };
+        let (found, why, _) = LongBlock::of(&lighter, options.block).run(&settings, target, options.seed)?;
+        let whose = if settings.is_empty() { "" } else { " with the best candidate" };
+        verdict = found;
+        reason = format!("at {rate_per_s} requests/s{whose}, {why}");
+    }
     if verdict == TargetVerdict::Met && tuning.best.is_none() && tuning.now_p99_ns.is_some() {
         (verdict, reason) = (TargetVerdict::Missed, "the current settings meet it only at times".into());
     }
@@ -131,6 +149,49 @@ impl LongBlock {
             seconds = exact.commits as f64 / rate_per_s;
         }
         LongBlock { trial, seconds }
+    }
+
+    /// Returns the verdict with its reason, and the p99 if the cluster committed.
+    fn run(
+        &self,
+        settings: &SettingValues,
+        target: P99Target,
+        seed: u64,
+    ) -> Result<(TargetVerdict, String, Option<f64>), TrialError> {
+        let sample = match self.measure(settings, target, seed) {
+            Ok(sample) => sample,
+            Err(error @ TrialError::Run(RunError::Unsafe(_))) => return Err(error),
+            Err(error) if error.is_the_settings_doing() => {
+                return Ok((TargetVerdict::NotJudged, error.to_string(), None));
+            }
+            Err(error) => return Err(error),
+        };
+        let (mut verdict, mut reason) = self.judge(&sample, target);
+        if verdict == TargetVerdict::Met && self.is_slightly_overloaded(settings, &sample, seed)? {
+            verdict = TargetVerdict::Unreachable;
+            reason = format!("{}: lower the rate", overload_words(sample.throughput_per_s));
+        }
+        Ok((verdict, reason, Some(sample.response_ns_p99)))
+    }
+
+    /// Returns whether the median of a block in virtual time exceeds even the p99 of its first quarter.
+    fn is_slightly_overloaded(
+        &self,
+        settings: &SettingValues,
+        whole: &Sample,
+        seed: u64,
+    ) -> Result<bool, TrialError> {
+        let mut trial = self.trial.clone();
+        let (Work::Exact(exact), LoadKind::Open { rate_per_s }) = (&mut trial.job.scenario.work, trial.load)
+        else {
+            return Ok(false);
+        };
+        exact.commits = exact.commits.div_ceil(4);
+        let quarter = trial.block(settings, Duration::ZERO, seed.wrapping_add(SEED_OFFSET + 1))?;
+        // The two medians are those of the requests after an eighth and after half of the block.
+        let rise_ns = whole.response_ns_p50 - quarter.response_ns_p50;
+        let per_s = rate_under_backlog(rate_per_s, rise_ns, 3.0 / 8.0 * self.seconds);
+        Ok(whole.response_ns_p50 > quarter.response_ns_p99 && is_slight_overload(rate_per_s, per_s))
     }
 
     fn measure(&self, settings: &SettingValues, target: P99Target, seed: u64) -> Result<Sample, TrialError> {

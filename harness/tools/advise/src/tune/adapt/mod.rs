@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use self::controller::{Controller, ladder};
 use self::course::{Cost, Course, least_saving};
-use self::verdict::{Unreachable, verdict_on};
+use self::verdict::{Pace, Unreachable, verdict_on};
 use super::live_run::{LiveOptions, LiveRun};
 use super::space::NO_TUNABLE;
 use super::{SpaceError, TargetVerdict, TuneError};
@@ -129,12 +129,12 @@ pub(crate) fn adapt(
     let is_whole = !interrupt::requested();
     let best_fixed = fixed.iter().chain(&defaults).filter(|_| matters && is_whole).min_by(|a, b| a.ranked(b));
     let phases = (0..adapted.phases.len()).filter(|_| is_whole);
-    let unreachable: Vec<_> =
-        phases.filter_map(|phase| Unreachable::of(phase, &all, options.interval_s)).collect();
+    let pace = Pace { interval_s: options.interval_s, is_virtual: trial.is_virtual() };
+    let unreachable: Vec<_> = phases.filter_map(|phase| Unreachable::of(phase, &all, pace)).collect();
     let result = if matters { Some(adapted) } else { defaults.as_ref() };
     Ok(Adaptation {
         run: runner.describe(tunable, adapted),
-        verdict: verdict_on(result, &unreachable, options.interval_s),
+        verdict: verdict_on(result, &unreachable, pace),
         tried: runs.iter().map(|(tunable, _)| tunable.name).collect(),
         matters,
         cost: runner.cost(),

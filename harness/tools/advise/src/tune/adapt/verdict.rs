@@ -6,7 +6,16 @@ use consensus_bench_table::quantity::{count, in_unit};
 use serde::Serialize;
 
 use super::course::{Course, SettledPhase};
-use crate::tune::verdict::{MIN_JUDGED_REQUESTS, TargetVerdict, falls_behind, overload_words};
+use crate::tune::verdict::{
+    MIN_JUDGED_REQUESTS, TargetVerdict, falls_behind, is_slight_overload, overload_words, rate_under_backlog,
+};
+
+/// The length of a run's intervals, and their clock.
+#[derive(Clone, Copy)]
+pub(super) struct Pace {
+    pub(super) interval_s: f64,
+    pub(super) is_virtual: bool,
+}
 
 /// The best result of a phase in which no run met the target.
 #[derive(Debug, Serialize)]
@@ -25,11 +34,10 @@ impl Unreachable {
     pub(super) fn of(
         phase: usize,
         runs: &[(Option<&'static str>, &Course)],
-        interval_s: f64,
+        pace: Pace,
     ) -> Option<Unreachable> {
-        let overloaded = |run, may_be_value| {
-            overloaded_at_per_s(steps_of_phases(run).nth(phase)?, interval_s, may_be_value)
-        };
+        let overloaded =
+            |run, may_be_value| overloaded_at_per_s(steps_of_phases(run).nth(phase)?, pace, may_be_value);
         // If the load overloads the defaults, a p99 that keeps rising is not the doing of a larger value.
         let may_be_value = runs.first().is_none_or(|(_, defaults)| overloaded(defaults, true).is_none());
         let results = runs.iter().filter_map(|&(tunable, run)| {
@@ -59,16 +67,12 @@ impl Unreachable {
 }
 
 /// Returns the verdict on the run that an adaptation ends with, which an interrupt may have left out.
-pub(super) fn verdict_on(
-    run: Option<&Course>,
-    unreachable: &[Unreachable],
-    interval_s: f64,
-) -> TargetVerdict {
+pub(super) fn verdict_on(run: Option<&Course>, unreachable: &[Unreachable], pace: Pace) -> TargetVerdict {
     let Some(run) = run else { return TargetVerdict::NotJudged };
     let has_too_few = |steps: &[LiveStep]| {
-        steps[0].rate_per_s * interval_s * (second_half(steps).len() as f64) < MIN_JUDGED_REQUESTS
+        steps[0].rate_per_s * pace.interval_s * (second_half(steps).len() as f64) < MIN_JUDGED_REQUESTS
     };
-    let is_overloaded = |steps| overloaded_at_per_s(steps, interval_s, true).is_some();
+    let is_overloaded = |steps| overloaded_at_per_s(steps, pace, true).is_some();
     if steps_of_phases(run).any(has_too_few) || !run.phases.iter().all(SettledPhase::has_requests) {
         TargetVerdict::NotJudged
     } else if !unreachable.is_empty() {
@@ -82,14 +86,14 @@ pub(super) fn verdict_on(
 
 /// Returns the commits per second of a phase in which the cluster falls behind its load. Such a run would miss any target if
 /// it went on. With `may_be_value`, a rising p99 shows nothing while the tunable rises too.
-fn overloaded_at_per_s(steps: &[LiveStep], interval_s: f64, may_be_value: bool) -> Option<f64> {
-    rate_under_growing_backlog(steps, interval_s, may_be_value)
-        .or_else(|| rate_under_failures(second_half(steps), interval_s))
+fn overloaded_at_per_s(steps: &[LiveStep], pace: Pace, may_be_value: bool) -> Option<f64> {
+    rate_under_growing_backlog(steps, pace, may_be_value)
+        .or_else(|| rate_under_failures(second_half(steps), pace))
 }
 
 /// Returns the rate that explains a p99 which rises in each quarter of a phase. Commits come in bursts under a backlog, so
 /// their own number says less.
-fn rate_under_growing_backlog(steps: &[LiveStep], interval_s: f64, may_be_value: bool) -> Option<f64> {
+fn rate_under_growing_backlog(steps: &[LiveStep], pace: Pace, may_be_value: bool) -> Option<f64> {
     let length = steps.len() / 4;
     let of_quarters = |of: fn(&LiveInterval) -> f64| -> Option<Vec<f64>> {
         let values = |quarter: &[LiveStep]| quarter.iter().map(|step| of(&step.interval)).collect::<Vec<_>>();
@@ -99,18 +103,33 @@ fn rate_under_growing_backlog(steps: &[LiveStep], interval_s: f64, may_be_value:
     let values = of_quarters(|one| one.value)?;
     // A larger value, such as a longer linger, can raise the p99 by itself.
     let rises = first < second && second < third && third < last && (values[3] <= values[1] || !may_be_value);
-    let seconds = 2.0 * length as f64 * interval_s;
-    let per_s = steps[0].rate_per_s / (1.0 + (last - second) / 1e9 / seconds);
-    (rises && falls_behind(steps[0].rate_per_s, per_s, seconds)).then_some(per_s)
+    let seconds = 2.0 * length as f64 * pace.interval_s;
+    let offered_per_s = steps[0].rate_per_s;
+    let per_s = rate_under_backlog(offered_per_s, last - second, seconds);
+    let is_steady = pace.is_virtual && (values[3] == values[1] || !may_be_value) && has_left_its_range(steps);
+    let is_behind =
+        falls_behind(offered_per_s, per_s, seconds) || is_steady && is_slight_overload(offered_per_s, per_s);
+    (rises && is_behind).then_some(per_s)
+}
+
+/// Returns whether every median of a phase's last quarter exceeds every one of its second quarter. Chance does that in
+/// at most one of 70 phases that have four intervals in a quarter, and hardly ever in longer ones.
+fn has_left_its_range(steps: &[LiveStep]) -> bool {
+    const MIN_QUARTER: usize = 4;
+    let length = steps.len() / 4;
+    let medians =
+        |quarter: usize| steps[quarter * length..][..length].iter().map(|step| step.interval.response_ns_p50);
+    length >= MIN_QUARTER && medians(3).all(|late| medians(1).all(|early| late > early))
 }
 
 /// Returns the rate of a cluster whose backlog has reached the timeout, so that the requests above its capacity fail.
-fn rate_under_failures(settled: &[LiveStep], interval_s: f64) -> Option<f64> {
+fn rate_under_failures(settled: &[LiveStep], pace: Pace) -> Option<f64> {
     let intervals = settled.len() as f64;
     let per_s = settled.iter().map(|step| step.rate_per_s * step.interval.success).sum::<f64>() / intervals;
     // A stall fails the requests of only a few intervals.
     let is_lasting = 2 * settled.iter().filter(|step| step.interval.success < 1.0).count() > settled.len();
-    (is_lasting && falls_behind(settled.first()?.rate_per_s, per_s, intervals * interval_s)).then_some(per_s)
+    (is_lasting && falls_behind(settled.first()?.rate_per_s, per_s, intervals * pace.interval_s))
+        .then_some(per_s)
 }
 
 fn steps_of_phases(run: &Course) -> impl Iterator<Item = &[LiveStep]> {
@@ -129,6 +148,7 @@ mod tests {
     use super::*;
 
     const INTERVAL_S: f64 = 0.25;
+    const SIMULATED: Pace = Pace { interval_s: INTERVAL_S, is_virtual: true };
 
     /// Returns a run of 60 intervals under the target p99<1s, whose response time begins at `response_s`.
     fn run(rate_per_s: f64, capacity_per_s: f64, response_s: f64) -> Course {
@@ -163,14 +183,12 @@ mod tests {
         let defaults = run(10_300.0, 10_000.0, 0.01);
         let mut adapted = defaults.clone();
         adapted.steps.iter_mut().for_each(|step| step.interval.value = step.interval.from_s);
-        assert!(
-            Unreachable::of(0, &[(None, &defaults), (Some("linger_us"), &adapted)], INTERVAL_S).is_some()
-        );
+        assert!(Unreachable::of(0, &[(None, &defaults), (Some("linger_us"), &adapted)], SIMULATED).is_some());
     }
 
     fn verdict(result: &Course, other: &Course) -> TargetVerdict {
-        let unreachable = Unreachable::of(0, &[(None, result), (Some("linger_us"), other)], INTERVAL_S);
-        verdict_on(Some(result), unreachable.as_slice(), INTERVAL_S)
+        let unreachable = Unreachable::of(0, &[(None, result), (Some("linger_us"), other)], SIMULATED);
+        verdict_on(Some(result), unreachable.as_slice(), SIMULATED)
     }
 
     #[test]
@@ -188,5 +206,20 @@ mod tests {
         let overloaded = run(10_300.0, 1e4, 0.01);
         assert!(overloaded.meets_target());
         assert_eq!(verdict(&overloaded, &overloaded), TargetVerdict::Unreachable);
+    }
+
+    #[test]
+    fn a_steady_rise_shows_an_overload_of_half_a_per_cent_in_virtual_time() {
+        let overloaded = run(10_050.0, 1e4, 0.01);
+        let found = overloaded_at_per_s(&overloaded.steps, SIMULATED, true);
+        assert_eq!(found.map(f64::round), Some(1e4));
+        assert_eq!(
+            overloaded_at_per_s(&overloaded.steps, Pace { is_virtual: false, ..SIMULATED }, true),
+            None
+        );
+
+        let mut drains_once = overloaded;
+        drains_once.steps[50].interval.response_ns_p50 = 1e7;
+        assert_eq!(overloaded_at_per_s(&drains_once.steps, SIMULATED, true), None);
     }
 }
