@@ -77,8 +77,11 @@ fn a_failure_behind_a_full_link_names_a_remedy_that_works() {
 
     let timing = "timing = { heartbeat_ms = 1000, election_min_ms = 10000, election_max_ms = 20000 }";
     std::fs::write(place.path().join("s.toml"), scenario + timing).unwrap();
-    let per_s = value(&cells(&place, "raft-rs")[0].1, "throughput_per_s");
-    assert!((0.9..=1.0).contains(&(per_s * 4096.0 / 1.25e5)), "{per_s}/s");
+    // With 64 clients a request takes two seconds, which the default time-out must allow.
+    for (_, cell) in cells(&place, "raft-rs") {
+        let per_s = value(&cell, "throughput_per_s");
+        assert!((0.9..=1.0).contains(&(per_s * 4096.0 / 1.25e5)), "{per_s}/s");
+    }
 }
 
 #[test]

@@ -32,6 +32,11 @@ timeout_ms = 60
 measure = { kind = "exact", replicas = [3], clients = [1], rates_per_s = [500], commits = 1000, recovery = false }
 
 [[scenario]]
+name = "impatient_groups"
+timeout_ms = 60
+measure = { kind = "groups", groups = [1] }
+
+[[scenario]]
 name = "far"
 measure = { kind = "exact", topologies = ["wan3"], replicas = [3], clients = [150], rates_per_s = [5000], commits = 1600, recovery = false }
 
@@ -132,8 +137,21 @@ fn a_shorter_time_out_improves_no_percentile_in_virtual_time() {
         assert_eq!((number(name).kind, number(name).metric.value), (NumberKind::AtLeast, 60e6), "{name}");
     }
     assert_eq!(number("client_latency_ns_p50").kind, NumberKind::Exact);
+    let closed = |name: &str| row.number(format!("lan_replicas_3_clients_1_{name}")).unwrap();
+    assert!(closed("success_ratio").metric.value < 0.61);
+    let p99 = closed("client_latency_ns_p99");
+    assert_eq!((p99.kind, p99.metric.value), (NumberKind::AtLeast, 60e6));
     let shown = place.says(&format!("run -q --file s.toml {late}"));
     assert!(shown.contains("≥ 60.0 ms") && shown.contains("success"), "{shown}");
+}
+
+#[test]
+fn the_clients_of_groups_have_the_time_out_of_their_scenario() {
+    let late = "--scenario impatient_groups --protocol reference --set tail_us=200000 --set tail_percent=10";
+    let row = run(&place(), late);
+    assert!(row.metric("groups_1_success_ratio").unwrap().value < 0.95);
+    let p99 = row.number("groups_1_busy_response_ns_p99").unwrap();
+    assert!(!p99.kind.is_value() && p99.metric.value == 60e6, "{p99:?}");
 }
 
 #[test]

@@ -170,11 +170,18 @@ impl<'a> Groups<'a> {
         for cluster in &clusters[known..] {
             let runtime = host.runtime().clone();
             let maker = job.command_maker()?;
-            loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, maker, STEP_TIMEOUT)));
+            loops.push(Arc::new(ClosedLoop::of_workload(
+                cluster.clone(),
+                runtime,
+                maker,
+                job.scenario.timeout(),
+            )));
         }
+        // A cluster that can't answer within the time-out shows that in the first group.
+        let limit = if known == 0 { job.limits.start } else { STEP_TIMEOUT };
         let first = |clients: &Arc<ClosedLoop>| {
             let clients = clients.clone();
-            async move { clients.round(1, 1, STEP_TIMEOUT).await }
+            async move { clients.round(1, 1, limit).await }
         };
         let firsts = all_at_once(loops[known..].iter().map(first).collect());
         host.call("first commands", STEP_TIMEOUT, firsts)?

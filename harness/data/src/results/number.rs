@@ -353,11 +353,13 @@ impl ScenarioResult {
         let timed_out = matches!(key.quantity().kind, Kind::Response | Kind::Service)
             && is_percentile
             && metric.value >= 0.999 * timeout_ns;
-        // The clients of groups wait for every answer, and a cell in virtual time has its own success.
-        if timed_out
-            && number.kind.is_value()
-            && !matches!(self.scenario.work, Work::Exact(_) | Work::Groups { .. })
-        {
+        // A cell in virtual time has its own success. In stored rows of groups, a longer time is that of a late answer.
+        let may_be_timeout = match self.scenario.work {
+            Work::Exact(_) => false,
+            Work::Groups { .. } => metric.value <= timeout_ns,
+            _ => true,
+        };
+        if timed_out && number.kind.is_value() && may_be_timeout {
             number = number.into_bound(NumberKind::AtLeast, timeout_ns, unanswered::UNANSWERED);
         }
         number = number.with_success(find);

@@ -135,7 +135,7 @@ fn is_zero(count: &usize) -> bool {
 
 impl ExactPlan {
     /// The virtual time within which an update of a closed loop must reach every replica. It is longer than any repair on any
-    /// of the topologies, and independent of the scenario's timeout, which is for real time.
+    /// of the topologies, and takes the place of the scenario's timeout.
     pub const SPREAD_TIMEOUT: Duration = Duration::from_secs(10);
 
     /// Returns the number of requests that a closed loop of these clients counts: whole rounds, and at least ten. The

@@ -18,6 +18,10 @@ const GOSSIP_START_PER_S: f64 = 200.0;
 const GOSSIP_PROBE_S: f64 = 2.0;
 /// The longest assumed one-way delay. A longer delay would give timeouts above a scenario's limit.
 const MAX_ONE_WAY_DELAY: Duration = Duration::from_secs(10);
+/// The default time-out of clients under a limited bandwidth, in the times that a round of their commands needs.
+const BACKLOGS_TO_WAIT: f64 = 10.0;
+/// A scenario's longest time-out.
+const MAX_TIMEOUT_MS: f64 = 3.6e6;
 
 /// Returns the scenario as the protocol can run it.
 pub(super) fn fitted(scenario: &Scenario, one: &Registration) -> Scenario {
@@ -32,6 +36,7 @@ pub(super) fn fitted(scenario: &Scenario, one: &Registration) -> Scenario {
         adapt_to_gossip(&mut scenario);
     } else {
         extend_timeouts_for_backlog(&mut scenario);
+        extend_patience_for_backlog(&mut scenario);
     }
     scenario.placement.place = one.place;
     // Processes cannot communicate through in-memory channels.
@@ -85,6 +90,25 @@ fn adapt_to_gossip(scenario: &mut Scenario) {
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= lower);
     }
     scenario.work = Work::Throughput(search);
+}
+
+/// Lengthens the clients' default time-out if their commands must queue for a card or a link for a large part of it. A
+/// scenario with open loops keeps it, because it bounds their backlog.
+fn extend_patience_for_backlog(scenario: &mut Scenario) {
+    let Work::Exact(exact) = &scenario.work else { return };
+    if scenario.timeout_ms != Scenario::named("").timeout_ms || !exact.rates_per_s.is_empty() {
+        return;
+    }
+    let [clients, replicas] = [&exact.clients, &exact.replicas].map(|all| all.last().copied().unwrap_or(1));
+    let card = scenario.deployment.as_ref().and_then(Deployment::card);
+    let for_each_peer = card.map(|card| card.outgoing.min(card.incoming) / replicas.saturating_sub(1) as f64);
+    let links = exact.topologies.iter().filter_map(|name| topology::resolve(name).ok()?.links(replicas).ok());
+    let limits = links.flatten().flatten().filter_map(|link| link.bandwidth).chain(for_each_peer);
+    if let Some(bytes_per_s) = limits.reduce(f64::min) {
+        let backlog_ms = 1e3 * (clients * scenario.payload_bytes) as f64 / bytes_per_s;
+        scenario.timeout_ms =
+            (BACKLOGS_TO_WAIT * backlog_ms).ceil().clamp(scenario.timeout_ms, MAX_TIMEOUT_MS);
+    }
 }
 
 /// Lengthens the default timeouts of closed loops, so that a heartbeat can queue on its network card behind a copy of

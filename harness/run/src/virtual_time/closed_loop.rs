@@ -9,7 +9,7 @@ use consensus_bench_load::ledger::{Ledger, WindowId};
 use protocol_core::{Answered, Time};
 
 use super::clients::VirtualClients;
-use super::record::{OBSERVATIONS, VirtualRecord, enter_answer};
+use super::record::{OBSERVATIONS, VirtualRecord, enter_answer, enter_time_out};
 use super::simulated::NEVER;
 use crate::measure::{LagSums, Latencies};
 use crate::runner::RunError;
@@ -23,8 +23,25 @@ pub(super) struct VirtualClosedLoop<'a> {
     pub(super) clients: &'a mut VirtualClients,
     ledger: Ledger<Latencies>,
     count: u64,
-    /// The clients' timeout, or `None` to wait indefinitely.
-    timeout: Option<Duration>,
+    patience: Patience,
+}
+
+/// The time for which clients wait for an answer.
+#[derive(Clone, Copy)]
+pub(super) enum Patience {
+    /// They wait indefinitely.
+    Unlimited,
+    /// They give a request up after this time, except in the warm-up. The cluster is not told, and goes on working for it.
+    Timeout(Duration),
+    /// The cluster itself ends a request after this time. Gossip may miss a replica, and then no answer would ever come.
+    Deadline(Duration),
+}
+
+/// An event that may end a request.
+enum Ending {
+    Answer(Answered),
+    /// The time-out of the request with this number.
+    TimeOut(u64),
 }
 
 /// A window whose last requests are still in flight.
@@ -36,9 +53,13 @@ pub(super) struct ClosedWindow {
 
 impl<'a> VirtualClosedLoop<'a> {
     /// Sends the first request of each of `count` clients.
-    pub(super) fn start(clients: &'a mut VirtualClients, count: usize, timeout: Option<Duration>) -> Self {
+    pub(super) fn start(clients: &'a mut VirtualClients, count: usize, patience: Patience) -> Self {
+        let timeout = match patience {
+            Patience::Unlimited => None,
+            Patience::Timeout(timeout) | Patience::Deadline(timeout) => Some(timeout),
+        };
         let ledger = Ledger::new(timeout, clients.submitted());
-        let mut load = VirtualClosedLoop { clients, ledger, count: count as u64, timeout };
+        let mut load = VirtualClosedLoop { clients, ledger, count: count as u64, patience };
         (0..count).for_each(|_| load.send(load.clients.now()));
         load
     }
@@ -46,13 +67,19 @@ impl<'a> VirtualClosedLoop<'a> {
     /// Ends `requests` requests, and keeps up the load until those that were sent meanwhile have ended too. They have
     /// waited for the cluster's start, or behind others that did.
     pub(super) fn warm_up(&mut self, requests: u64) -> Result<(), RunError> {
+        let patience = self.patience;
+        if let Patience::Timeout(_) = patience {
+            self.patience = Patience::Unlimited;
+        }
         let mut ended = 0;
         let mut first_after = 0;
         while ended < requests {
             first_after = self.ledger.next_number();
-            ended += self.replace_answered()?;
+            ended += self.replace_ended()?;
         }
-        self.go_on_while(|ledger| ledger.oldest_open().is_some_and(|oldest| oldest < first_after))
+        self.go_on_while(|ledger| ledger.oldest_open().is_some_and(|oldest| oldest < first_after))?;
+        self.patience = patience;
+        Ok(())
     }
 
     /// Runs a window in which at least `requests` are due, and returns at its end.
@@ -69,11 +96,11 @@ impl<'a> VirtualClosedLoop<'a> {
                 next_look = due + look_every;
                 window.looks.take(&self.clients.simulation.observe());
             }
-            for answered in self.clients.wait()? {
-                self.replace(&answered);
+            for ending in self.wait()? {
+                let Some(at) = self.replace(&ending) else { continue };
                 due += 1;
                 if due == requests {
-                    window.duration_ns = answered.answered.0 - began.0;
+                    window.duration_ns = at.0 - began.0;
                     self.ledger.begin_window(None);
                 }
             }
@@ -89,8 +116,8 @@ impl<'a> VirtualClosedLoop<'a> {
             self.go_on_while(|ledger| ledger.is_open(id))?;
         }
         while self.clients.open() > 0 {
-            for answered in self.clients.wait()? {
-                enter_answer(&mut self.ledger, self.clients, &answered);
+            for ending in self.wait()? {
+                self.end(&ending);
             }
         }
         Ok(VirtualRecord { latencies: self.ledger.take(id), duration_ns, looks })
@@ -99,25 +126,56 @@ impl<'a> VirtualClosedLoop<'a> {
     fn go_on_while(&mut self, awaits: impl Fn(&mut Ledger<Latencies>) -> bool) -> Result<(), RunError> {
         let mut ended = 0;
         while awaits(&mut self.ledger) && ended < MAX_ROUNDS_AFTER_WINDOW * self.count {
-            ended += self.replace_answered()?;
+            ended += self.replace_ended()?;
         }
         Ok(())
     }
 
-    /// Waits for the next answers, sends a new request for each, and returns their number.
-    fn replace_answered(&mut self) -> Result<u64, RunError> {
-        let answers = self.clients.wait()?;
-        answers.iter().for_each(|answered| self.replace(answered));
-        Ok(answers.len() as u64)
+    /// Waits for the next ends of requests, sends a new request for each, and returns their number.
+    fn replace_ended(&mut self) -> Result<u64, RunError> {
+        Ok(self.wait()?.filter_map(|ending| self.replace(&ending)).count() as u64)
     }
 
-    fn replace(&mut self, answered: &Answered) {
-        enter_answer(&mut self.ledger, self.clients, answered);
-        self.send(answered.answered);
+    /// Waits for the next answers, or for the time-out of the oldest request if that comes first.
+    fn wait(&mut self) -> Result<impl Iterator<Item = Ending> + use<>, RunError> {
+        let mut overdue = None;
+        let answers = match (self.patience, self.ledger.oldest_open()) {
+            (Patience::Timeout(timeout), Some(oldest)) => {
+                // The oldest request may be due in the future, when its client gets the previous answer.
+                let due = Time(NEVER.0 - self.ledger.backlog_ns(NEVER.0));
+                if !self.clients.run_until_answer(due + timeout) {
+                    overdue = Some(Ending::TimeOut(oldest));
+                }
+                self.clients.take_answers()
+            }
+            _ => self.clients.wait()?,
+        };
+        Ok(answers.into_iter().map(Ending::Answer).chain(overdue))
+    }
+
+    /// Ends a request, and returns the time at which its client is free. Returns `None` if it had given the request up.
+    fn end(&mut self, ending: &Ending) -> Option<Time> {
+        let now = self.clients.now();
+        let end = match ending {
+            Ending::Answer(answered) => enter_answer(&mut self.ledger, self.clients, answered),
+            Ending::TimeOut(number) => enter_time_out(&mut self.ledger, self.clients, *number, now),
+        }?;
+        // An answer that is still on its way to the client may arrive after the time-out.
+        Some(match self.patience {
+            Patience::Timeout(_) => Time(end.ended_ns.min((end.due_ns + end.response_ns).max(now.0))),
+            _ => Time(end.ended_ns),
+        })
+    }
+
+    fn replace(&mut self, ending: &Ending) -> Option<Time> {
+        let at = self.end(ending)?;
+        self.send(at);
+        Some(at)
     }
 
     fn send(&mut self, at: Time) {
         self.ledger.send(at.0, at.0);
-        self.clients.send(at, self.timeout.map_or(NEVER, |timeout| at + timeout));
+        let deadline = if let Patience::Deadline(timeout) = self.patience { at + timeout } else { NEVER };
+        self.clients.send(at, deadline);
     }
 }

@@ -7,7 +7,7 @@ use consensus_bench_data::results::Safety;
 use protocol_core::{Fault, Observation, Protocol, Simulation, SimulationSpec, Time};
 
 use super::clients::VirtualClients;
-use super::closed_loop::VirtualClosedLoop;
+use super::closed_loop::{Patience, VirtualClosedLoop};
 use super::open_loop::{VirtualGenerator, VirtualOpenLoop};
 use super::record::VirtualRecord;
 use crate::runner::RunError;
@@ -53,7 +53,26 @@ impl VirtualCluster {
 
     /// Measures at least `requests` requests with `clients` in flight, and then waits for those still in flight.
     pub fn closed(&mut self, clients: usize, requests: u64) -> Result<VirtualRecord, RunError> {
-        let mut load = VirtualClosedLoop::start(&mut self.clients, clients, None);
+        self.closed_with(clients, requests, Patience::Unlimited)
+    }
+
+    /// Measures like [`closed`](Self::closed), with clients that give a request up after `timeout`.
+    pub fn closed_within(
+        &mut self,
+        clients: usize,
+        requests: u64,
+        timeout: Duration,
+    ) -> Result<VirtualRecord, RunError> {
+        self.closed_with(clients, requests, Patience::Timeout(timeout))
+    }
+
+    fn closed_with(
+        &mut self,
+        clients: usize,
+        requests: u64,
+        patience: Patience,
+    ) -> Result<VirtualRecord, RunError> {
+        let mut load = VirtualClosedLoop::start(&mut self.clients, clients, patience);
         let window = load.measure(requests)?;
         let record = load.finish(window)?;
         if clients == 1 {

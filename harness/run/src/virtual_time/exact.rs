@@ -13,7 +13,7 @@ use consensus_bench_load::progress::Progress;
 use protocol_core::{ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
 
 use super::clients::VirtualClients;
-use super::closed_loop::VirtualClosedLoop;
+use super::closed_loop::{Patience, VirtualClosedLoop};
 use super::exact_open;
 use super::flushes::flushes_in_sequence;
 use super::reads::measure_read_costs;
@@ -119,7 +119,11 @@ impl Combination<'_> {
         let mut load = VirtualClosedLoop::start(
             &mut clients,
             self.clients,
-            spreads.then_some(ExactPlan::SPREAD_TIMEOUT),
+            if spreads {
+                Patience::Deadline(ExactPlan::SPREAD_TIMEOUT)
+            } else {
+                Patience::Timeout(self.job.scenario.timeout())
+            },
         );
         load.warm_up(self.plan.warm_up_commits.max(1))?;
         let (before, heap_before) = snapshot(load.clients);

@@ -6,13 +6,13 @@ use consensus_bench_data::scenario::Arrivals;
 use consensus_bench_load::generator::ArrivalSchedule;
 use consensus_bench_load::ledger::{Ledger, RequestEnd};
 use consensus_bench_stats::Spread;
+use protocol_core::Time;
 use protocol_core::simulation::waking_ns;
-use protocol_core::{CommandId, SubmitError, Time};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::clients::VirtualClients;
-use super::record::{OBSERVATIONS, VirtualRecord, enter_answer};
+use super::record::{OBSERVATIONS, VirtualRecord, enter_answer, enter_time_out};
 use crate::measure::{LagSums, Latencies};
 
 /// An open loop in virtual time.
@@ -90,7 +90,7 @@ impl<'a> VirtualGenerator<'a> {
         self.clients.simulation.run_until(until);
         self.enter_answers();
         while let Some(number) = self.ledger.overdue(until.0) {
-            self.time_out(number, until);
+            enter_time_out(&mut self.ledger, self.clients, number, until);
         }
     }
 
@@ -108,7 +108,7 @@ impl<'a> VirtualGenerator<'a> {
         while self.next_answers(limit).is_some() {}
         self.clients.give_up();
         while let Some(number) = self.ledger.oldest_open() {
-            self.time_out(number, limit);
+            enter_time_out(&mut self.ledger, self.clients, number, limit);
         }
     }
 
@@ -146,13 +146,5 @@ impl<'a> VirtualGenerator<'a> {
     fn enter_answers(&mut self) -> Vec<RequestEnd> {
         let answers = self.clients.take_answers();
         answers.iter().filter_map(|answered| enter_answer(&mut self.ledger, self.clients, answered)).collect()
-    }
-
-    fn time_out(&mut self, number: u64, now: Time) {
-        if let Some(ended) = self.ledger.answer(number, now.0, Err(SubmitError::TimedOut))
-            && let Some(window) = ended.window
-        {
-            window.record(&ended.end, None, self.clients.is_write(CommandId(number)));
-        }
     }
 }

@@ -1,7 +1,7 @@
 //! The measurements of a simulated load, and the entry of its answers in the ledger.
 
 use consensus_bench_load::ledger::{Counts, Ledger, RequestEnd, Summary};
-use protocol_core::Answered;
+use protocol_core::{Answered, CommandId, SubmitError, Time};
 
 use super::clients::VirtualClients;
 use crate::measure::{LagSums, Latencies};
@@ -41,6 +41,20 @@ pub(super) fn enter_answer(
     let ended = ledger.answer(answered.id.0, answered.answered.0, answered.outcome.map(drop))?;
     if let Some(window) = ended.window {
         window.record(&ended.end, Some(answered), clients.is_write(answered.id));
+    }
+    Some(ended.end)
+}
+
+/// Ends a request that has had no answer in time. Returns `None` if it has ended before.
+pub(super) fn enter_time_out(
+    ledger: &mut Ledger<Latencies>,
+    clients: &VirtualClients,
+    number: u64,
+    now: Time,
+) -> Option<RequestEnd> {
+    let ended = ledger.answer(number, now.0, Err(SubmitError::TimedOut))?;
+    if let Some(window) = ended.window {
+        window.record(&ended.end, None, clients.is_write(CommandId(number)));
     }
     Some(ended.end)
 }
