@@ -55,6 +55,7 @@ struct Clients {
 /// The state of the loop. One lock, taken once per command, is cheaper than several atomics.
 #[derive(Default)]
 struct Round {
+    timeout_ns: u64,
     next_id: u64,
     /// The lowest id whose answer counts for the current round. Commands of a round that was given up have lower ids.
     first_id: u64,
@@ -64,8 +65,10 @@ struct Round {
     commands: CommandSource,
     acknowledged: IdSet,
     last_error: Option<SubmitError>,
-    /// The counts of the requests that ended without an answer.
+    /// The counts of the requests that ended without an answer in time.
     unanswered: Counts,
+    /// The number of those that were acknowledged after their time-out.
+    late: u64,
     /// The ledger of a round whose requests are timed, with the start of its clock.
     timed: Option<(Ledger<Tally>, Instant)>,
     /// The total time in each part of the service time, if it was requested.
@@ -136,6 +139,10 @@ impl Round {
 
     /// Records a commit, and returns its client's next command, if the round has one.
     fn acknowledge(&mut self, id: CommandId, committed: Committed, maker: &CommandMaker) -> Option<Command> {
+        // A replica looks for expired requests only now and then. Its own times spare the loop a reading of the clock.
+        if committed.phases.total_ns() > self.timeout_ns {
+            return self.replace_late(id, committed, maker);
+        }
         self.record_answer(id, &Ok(committed));
         self.acknowledged.insert(id);
         if id.0 < self.first_id {
@@ -148,8 +155,23 @@ impl Round {
         Some(self.next_command(maker))
     }
 
+    /// Records a commit after the time-out, which binds the cluster but counts as timed out. Returns the command that
+    /// replaces it, unless its round is over.
+    #[cold]
+    fn replace_late(&mut self, id: CommandId, committed: Committed, maker: &CommandMaker) -> Option<Command> {
+        self.record_answer(id, &Ok(committed));
+        self.acknowledged.insert(id);
+        self.late += 1;
+        self.count_failure(id, SubmitError::TimedOut);
+        (id.0 >= self.first_id).then(|| self.next_command(maker))
+    }
+
     fn fail(&mut self, id: CommandId, error: SubmitError) {
         self.record_answer(id, &Err(error));
+        self.count_failure(id, error);
+    }
+
+    fn count_failure(&mut self, id: CommandId, error: SubmitError) {
         self.time_answer(id, Err(error));
         self.unanswered.end(RequestOutcome::of_error(error));
         self.last_error = Some(error);
@@ -206,13 +228,17 @@ impl ClosedLoop {
                 maker,
                 deadline,
                 round_over: Notify::new(),
-                round: Mutex::new(Round { registers, ..Round::default() }),
+                round: Mutex::new(Round {
+                    registers,
+                    timeout_ns: deadline.as_nanos() as u64,
+                    ..Round::default()
+                }),
             }),
         }
     }
 
     /// Commits `commands` commands with `clients` requests in flight, and returns how long that took. A command that
-    /// fails is replaced by another, and lowers the success in [`counts`](ClosedLoop::counts).
+    /// fails or times out is replaced by another, and lowers the success in [`counts`](ClosedLoop::counts).
     pub async fn round(
         &self,
         clients: usize,
@@ -249,7 +275,13 @@ impl ClosedLoop {
             acknowledged: commands - round.to_acknowledge,
             wanted: commands,
             timeout,
-            last_error: round.last_error.map_or("none".into(), |error| error.to_string()),
+            last_error: match round.last_error {
+                Some(SubmitError::TimedOut) => {
+                    format!("no answer within {:?}, which the scenario's `timeout_ms` sets", shared.deadline)
+                }
+                Some(error) => error.to_string(),
+                None => "none".into(),
+            },
         })
     }
 
@@ -271,7 +303,7 @@ impl ClosedLoop {
     /// Returns the counts of all requests so far.
     pub fn counts(&self) -> Counts {
         let round = self.shared.round();
-        let answered = round.acknowledged.len();
+        let answered = round.acknowledged.len() - round.late;
         Counts { due: round.next_id, answered, arrived: answered, ..round.unanswered }
     }
 
@@ -441,6 +473,24 @@ mod tests {
         let summary = tally.summary(1);
         assert_eq!((summary.success, summary.p99_ns), (0.5, 60e9));
         assert_eq!(clients.counts(), tally.counts);
+    }
+
+    #[test]
+    fn a_commit_after_the_time_out_counts_as_timed_out_and_still_binds() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let cluster = Arc::new(Holding::default());
+        let timeout = Duration::from_secs(60);
+        let clients = ClosedLoop::new(cluster.clone(), runtime.handle().clone(), 8, timeout, None);
+        runtime.spawn(async move {
+            for quorum_wait_ns in [60_000_000_001, 1] {
+                let phases = Phases { quorum_wait_ns, ..Phases::default() };
+                let request = locked(&cluster.0).remove(0);
+                request.reply.answer(Ok(Committed { slot: Slot(0), output: 0, phases }));
+            }
+        });
+        runtime.block_on(clients.round(1, 1, timeout)).unwrap();
+        assert_eq!(clients.counts(), Counts { due: 2, answered: 1, failed: 0, timed_out: 1, arrived: 1 });
+        assert_eq!(clients.acknowledged().len(), 2);
     }
 
     #[test]
