@@ -11,6 +11,7 @@ mod calibration;
 mod children;
 mod cli;
 mod combinations;
+mod conditions;
 mod deployments;
 mod documented;
 mod equal_work;

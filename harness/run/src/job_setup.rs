@@ -13,6 +13,15 @@ use protocol_core::{Descriptor, LaunchError, LaunchSpec, Settings, Situation, St
 use std::path::Path;
 use std::time::Duration;
 
+/// Keeps the longest election time-out above the shortest, for a protocol that has a setting only for the latter.
+fn with_longest_time_out(timing: Timing, protocol: &Descriptor) -> Timing {
+    let has_setting = protocol.tunables.iter().any(|tunable| tunable.name == Timing::ELECTION_MAX.name);
+    if has_setting || timing.election_max > timing.election_min {
+        return timing;
+    }
+    Timing { election_max: 2 * timing.election_min, ..timing }
+}
+
 impl Job {
     /// Returns the launch specification, with the logs, if any, in `folder`.
     pub(crate) fn launch_spec(&self, scenario: &Scenario, folder: &Path) -> Result<LaunchSpec, RunError> {
@@ -40,7 +49,7 @@ impl Job {
     ) -> Result<(Settings, Timing), LaunchError> {
         let protocol = self.protocol.descriptor();
         let settings = Settings::checked(self.settings.clone(), &protocol)?;
-        let timing = scenario.set_by(&settings);
+        let timing = with_longest_time_out(scenario.set_by(&settings), &protocol);
         Situation { replicas, timing, settings: &settings }.check(&protocol)?;
         Ok((settings, timing))
     }
@@ -76,7 +85,10 @@ impl Job {
     pub fn timing(&self) -> Timing {
         let slowest = self.clusters().map(|(_, timing)| timing).max_by_key(|timing| timing.heartbeat);
         let timing = slowest.unwrap_or_else(|| self.scenario.timing());
-        self.checked_settings().map_or(timing, |settings| self.protocol.timing(timing, &settings))
+        let Ok(settings) = self.checked_settings() else { return timing };
+        let election_max =
+            with_longest_time_out(timing.set_by(&settings), &self.protocol.descriptor()).election_max;
+        self.protocol.timing(Timing { election_max, ..timing }, &settings)
     }
 
     /// Returns the shortest and longest time that a leader may be silent before the others start replacing it. Returns

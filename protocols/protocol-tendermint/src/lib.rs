@@ -152,11 +152,7 @@ impl Protocol for Tendermint {
                 }
                 Authentication::Codes => &const { tunables(Authentication::Codes) },
             },
-            constraints: &[
-                Timing::WHOLE_HEARTBEAT,
-                Timing::ELECTION_AFTER_HEARTBEAT,
-                Timing::SPREAD_ELECTIONS,
-            ],
+            constraints: &[Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             particulars: Particulars {
                 behaviours: &Behaviour::ALL_LIES,
                 sizes: Some(SizeRule {

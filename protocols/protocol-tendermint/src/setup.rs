@@ -49,7 +49,7 @@ impl TendermintSetup {
             precommit: heartbeat * 2,
             precommit_delta: heartbeat,
             rebroadcast: election_min,
-            max_timeout: election_max * 10,
+            max_timeout: election_max.max(election_min) * 10,
         }
     }
 }
