@@ -218,12 +218,13 @@ pub(crate) fn fact_of(error: &ComparisonError) -> Fact {
         ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _) => return Fact::Failure,
         ComparisonError::Head(SideFailure::Unsupported, _)
         | ComparisonError::TooSlow
-        | ComparisonError::Stalls => Omission::Unsupported,
+        | ComparisonError::Stalls(_) => Omission::Unsupported,
         ComparisonError::Base(SideFailure::Unsupported, _) => Omission::OldBase,
         ComparisonError::Base(..) => Omission::UnusableBase,
-        ComparisonError::OutOfTime | ComparisonError::NoRoom(_) | ComparisonError::Killed(_) => {
-            Omission::Error
-        }
+        ComparisonError::OutOfTime
+        | ComparisonError::Paused
+        | ComparisonError::NoRoom(_)
+        | ComparisonError::Killed(_) => Omission::Error,
         ComparisonError::Interrupted => Omission::Interrupted,
     })
 }

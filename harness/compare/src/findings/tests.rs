@@ -38,7 +38,8 @@ fn of_the_errors_only_a_refusal_and_work_that_cannot_be_timed_pass() {
     let of_side = |side: fn(SideFailure, String) -> ComparisonError, how| side(how, "why".into());
     for (error, code) in [
         (of_side(ComparisonError::Base, SideFailure::Unsupported), 0),
-        (ComparisonError::Stalls, 0),
+        (ComparisonError::Stalls("the base".into()), 0),
+        (ComparisonError::Paused, 1),
         (of_side(ComparisonError::Base, SideFailure::Failed), 5),
         (of_side(ComparisonError::Base, SideFailure::TimedOut), 5),
         (of_side(ComparisonError::Head, SideFailure::Failed), 1),

@@ -3,7 +3,7 @@
 use consensus_bench_process::child::ChildError;
 use thiserror::Error;
 
-use super::{HEAD, SideSetup};
+use super::{BASE, HEAD, SideSetup};
 
 /// The reason why a comparison lacks some or all of its verdicts.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -20,12 +20,15 @@ pub enum ComparisonError {
     /// A program was killed from outside, for which neither side is to blame.
     #[error("a program was killed: {0}")]
     Killed(String),
-    /// A long life ended before the cluster had aged.
+    /// A long life ended before the cluster had aged, and the change is not the reason.
     #[error("it commits too slowly to finish the long life within the time limit")]
     TooSlow,
-    /// Requests of the base have timed out, as they do if gossip misses a replica.
-    #[error("under this load the base leaves requests unanswered")]
-    Stalls,
+    /// Pauses that did not recur have used up the time of long lives.
+    #[error("pauses of the machine have cut the long life short; run the comparison again")]
+    Paused,
+    /// Requests of this side have timed out, as they do if gossip misses a replica. It is the base, or either of two protocols.
+    #[error("under this load {0} leaves requests unanswered")]
+    Stalls(String),
     /// The time limit came before the rounds that a verdict needs.
     #[error("the time ran out; raise `minutes` in [budget] of the policy")]
     OutOfTime,
@@ -72,6 +75,14 @@ impl ComparisonError {
             }
             error => ComparisonError::of_side(side, error),
         }
+    }
+
+    /// Returns the error for a side that leaves requests unanswered, or `None` if that side is a change of the other.
+    pub(crate) fn stall_of(sides: [&SideSetup; 2], side: usize) -> Option<ComparisonError> {
+        if sides[BASE].protocol != sides[HEAD].protocol {
+            return Some(ComparisonError::Stalls(sides[side].protocol.clone()));
+        }
+        (side == BASE).then(|| ComparisonError::Stalls("the base".into()))
     }
 
     /// Returns whether a side has refused the request without failing.

@@ -194,7 +194,7 @@ impl Timing {
             }
         }
         match &result.failure {
-            Some(stalls @ ComparisonError::Stalls) => {
+            Some(stalls @ ComparisonError::Stalls(_)) => {
                 found.timings.notes.push(format!("{row} is not timed: {stalls}"));
                 found.excuse(Tier::Paired, row, Omission::Unsupported);
             }

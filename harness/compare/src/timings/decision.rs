@@ -113,7 +113,8 @@ pub(crate) fn decide(all: &[MeasuredRounds], plan: &SamplingPlan) -> Vec<PairedR
                 ComparisonError::Base(..)
                     | ComparisonError::Head(..)
                     | ComparisonError::Killed(_)
-                    | ComparisonError::Stalls
+                    | ComparisonError::Paused
+                    | ComparisonError::Stalls(_)
             )
         );
         if !broke_off || judged.verdict == FindingVerdict::Regressed {

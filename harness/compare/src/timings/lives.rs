@@ -13,13 +13,13 @@ use consensus_bench_run::life::{Life, Pause};
 use super::decision::{MeasuredRounds, PairedResult, decide};
 use super::fresh_files::FreshFiles;
 use super::fresh_life::request_life;
-use super::pauses::{MIN_GROWTH_NS, Pauses};
+use super::pauses::{MAX_SLICE_DISTANCE, MIN_GROWTH_NS, Pauses};
 use super::plan::Start;
 use super::plan::{PairedComparison, SamplingPlan};
 use super::quantity::BlockQuantity;
 use super::row_block::Readings;
 use crate::shift::{FindingVerdict, Judgement, Shift};
-use crate::sides::{BASE, HEAD};
+use crate::sides::{BASE, HEAD, SideSetup};
 use crate::sides::{ComparisonError, SideFailure};
 use crate::sides::{on_all_cores, run_concurrently};
 
@@ -28,6 +28,11 @@ const SCREEN_ROUNDS: usize = 2;
 const MIN_GROWTH_BYTES: f64 = 16_384.0;
 /// A fresh life that only confirms a pause ends this many slices after it.
 const SLICES_AFTER_PAUSE: u64 = 20;
+
+/// A life that its time limit has ended was cut short by a pause if one slice took this share of its time.
+const PAUSE_SHARE: f64 = 0.5;
+/// A head that does not age has failed if the base lives this many times as long.
+const FAILING_SLOWDOWN: usize = 2;
 
 /// The lives of base and head in one round, or the reason why there are none.
 type LivesOrError = Result<[Life; 2], ComparisonError>;
@@ -56,8 +61,11 @@ pub(crate) fn screen_all(
         let (spec, span) = comparisons[index];
         let mut rounds = 0;
         ScreenedLives::new(&spec.quantities, plan, || {
-            rounds += 1;
-            run_both_lives(spec, span, core, files, rounds)
+            let lives = without_stray_pause(|| {
+                rounds += 1;
+                run_both_lives(spec, span, core, files, rounds)
+            })?;
+            if spec.has_two_protocols() { Ok(lives) } else { require_ageing_of_head(lives) }
         })
     })
 }
@@ -111,14 +119,55 @@ fn run_both_lives(
     });
     ComparisonError::first_of(lives.iter().filter_map(|life| life.as_ref().err().cloned()))
         .map_or(Ok(()), Err)?;
-    match [lives[BASE].clone()?, lives[HEAD].clone()?] {
-        [base, _] if base.was_overloaded => Err(ComparisonError::Stalls),
-        [_, head] if head.was_overloaded => Err(ComparisonError::Head(
-            SideFailure::Failed,
-            "it cannot keep up with the load of a simulated long life".into(),
-        )),
-        both => Ok(both),
+    require_answers(setups, [lives[BASE].clone()?, lives[HEAD].clone()?])
+}
+
+/// Fails if a side has not kept up with the load.
+fn require_answers(setups: [&SideSetup; 2], lives: [Life; 2]) -> LivesOrError {
+    let Some(side) = lives.iter().position(|life| life.was_overloaded) else { return Ok(lives) };
+    let reason = "it cannot keep up with the load of a simulated long life";
+    Err(ComparisonError::stall_of(setups, side)
+        .unwrap_or(ComparisonError::Head(SideFailure::Failed, reason.into())))
+}
+
+/// Runs a round, and runs it again if a pause has cut a life short. Only a pause that recurs at its place is a program's own.
+fn without_stray_pause(mut round: impl FnMut() -> LivesOrError) -> LivesOrError {
+    let first = round()?;
+    if first.iter().all(|life| ending_pause(life).is_none()) {
+        return Ok(first);
     }
+    let second = round()?;
+    for side in [BASE, HEAD] {
+        match [&first[side], &second[side]].map(ending_pause) {
+            [_, None] => {}
+            [Some(before), Some(now)] if before.abs_diff(now) <= MAX_SLICE_DISTANCE => {}
+            _ => return Err(ComparisonError::Paused),
+        }
+    }
+    Ok(second)
+}
+
+/// Returns the slice that has used up the time of a life, if there is one.
+fn ending_pause(life: &Life) -> Option<usize> {
+    let slices = life.slices_ns.iter().enumerate();
+    let (slice, longest_ns) = slices.max_by(|a, b| a.1.total_cmp(b.1))?;
+    let is_long = *longest_ns > PAUSE_SHARE * life.slices_ns.iter().sum::<f64>();
+    (is_long && life.was_cut_short()).then_some(slice)
+}
+
+/// Fails if the base has aged, and the time limit has ended the head's life long before that.
+fn require_ageing_of_head(lives: [Life; 2]) -> LivesOrError {
+    let [base, head] = &lives;
+    let is_much_shorter = FAILING_SLOWDOWN * head.slices_ns.len() <= base.slices_ns.len();
+    if base.old_age().is_none() || head.old_age().is_some() || !is_much_shorter {
+        return Ok(lives);
+    }
+    let [of_base, of_head] = [base, head].map(|life| count(life.commands() as f64));
+    let how = if ending_pause(head).is_some() { "a pause uses up" } else { "it is too slow for" };
+    let reason = format!(
+        "{how} the time of a long life: it ends after {of_head} commands, and the base after {of_base}"
+    );
+    Err(ComparisonError::Head(SideFailure::Failed, reason))
 }
 
 impl ScreenedLives {
@@ -239,6 +288,10 @@ fn confirm(
         }
     }
     let mut result = decide(&[rounds], plan).remove(0);
+    // The screened lives had every value, so only lives that were cut short can lack one.
+    if result.failure.is_none() && suspects.iter().any(|one| !result.metrics.contains_key(one.metric)) {
+        result.failure = Some(ComparisonError::Paused);
+    }
     for quantity in suspects {
         let (Some(Judgement { shift, .. }), Some((base, head))) =
             (result.metrics.get_mut(quantity.metric), result.medians.get_mut(quantity.metric))
@@ -448,5 +501,65 @@ mod tests {
     fn a_cost_and_a_memory_that_grow_with_age_are_found() {
         let head = Life { heap_bytes: vec![1.1e6; 1_000], ..life(&[], 2.0) };
         assert_eq!(verdicts(|_| [life(&[], 1.0), head.clone()]).0, [Passed, Regressed, Regressed]);
+    }
+
+    /// Returns a life that a pause of a minute in this slice has ended.
+    fn ended_by_pause(slice: usize) -> Life {
+        let mut life = Life { planned_commands: 256_000, ..life(&[(slice, 60_000.0)], 1.0) };
+        life.truncate(slice + 1);
+        life
+    }
+
+    /// Returns the slices of both sides after these rounds, all of which must be needed.
+    fn after_rounds(rounds: &[[Life; 2]]) -> Result<[usize; 2], ComparisonError> {
+        let mut rounds = rounds.iter().cloned();
+        let lives = without_stray_pause(|| Ok(rounds.next().unwrap())).and_then(require_ageing_of_head);
+        assert!(rounds.next().is_none());
+        Ok(lives?.map(|life| life.slices_ns.len()))
+    }
+
+    #[test]
+    fn a_pause_of_the_machine_neither_shortens_nor_excuses_a_life() {
+        let whole = [life(&[], 1.0), life(&[], 1.0)];
+        let paused = |slice| [ended_by_pause(slice), ended_by_pause(slice + 1)];
+        assert_eq!(after_rounds(std::slice::from_ref(&whole)), Ok([1_000; 2]));
+        for slice in [3, 300] {
+            assert_eq!(after_rounds(&[paused(slice), whole.clone()]), Ok([1_000; 2]));
+            assert_eq!(after_rounds(&[paused(slice), paused(100)]), Err(ComparisonError::Paused));
+        }
+    }
+
+    #[test]
+    fn a_head_fails_if_only_the_base_gets_old() {
+        let mut slow = Life { planned_commands: 256_000, ..life(&[], 1.0) };
+        slow.truncate(5);
+        let reason = |rounds: &[[Life; 2]]| match after_rounds(rounds) {
+            Err(ComparisonError::Head(SideFailure::Failed, reason)) => reason,
+            other => panic!("{other:?}"),
+        };
+        assert!(reason(&[[life(&[], 1.0), slow.clone()]]).starts_with("it is too slow"));
+        assert!(reason(&vec![[life(&[], 1.0), ended_by_pause(3)]; 2]).starts_with("a pause uses up"));
+        assert_eq!(after_rounds(&[[slow.clone(), slow]]), Ok([5; 2]));
+        // A later pause is measured like any other.
+        assert_eq!(after_rounds(&vec![[life(&[], 1.0), ended_by_pause(300)]; 2]), Ok([1_000, 301]));
+    }
+
+    #[test]
+    fn a_suspect_that_no_fresh_life_reaches_has_failed() {
+        let screened = [life(&[], 1.0), life(&[(500, 90.0)], 1.0)];
+        let lives =
+            ScreenedLives::new(&BlockQuantity::LIFE_QUANTITIES, &plan(), || Ok(screened.clone())).unwrap();
+        let result = lives.decide(&plan(), |_| Ok([ended_by_pause(40), ended_by_pause(40)]));
+        assert_eq!(result.failure, Some(ComparisonError::Paused));
+    }
+
+    #[test]
+    fn an_overloaded_head_has_failed_unless_it_is_another_protocol() {
+        let setup =
+            |name: &str| SideSetup { program: "p".into(), protocol: name.into(), settings: [].into() };
+        let lives = [Life::default(), Life { was_overloaded: true, ..Life::default() }];
+        let error = |head: &str| require_answers([&setup("a"), &setup(head)], lives.clone()).unwrap_err();
+        assert!(matches!(error("a"), ComparisonError::Head(SideFailure::Failed, _)));
+        assert_eq!(error("b"), ComparisonError::Stalls("b".into()));
     }
 }

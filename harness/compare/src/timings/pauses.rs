@@ -7,7 +7,7 @@ use consensus_bench_run::life::{Life, Pause};
 
 /// The distance in slices within which pauses match. Hash tables with random keys grow a few slices earlier or later in
 /// each life.
-const MAX_SLICE_DISTANCE: usize = 3;
+pub(crate) const MAX_SLICE_DISTANCE: usize = 3;
 /// The amount by which a pause must grow in addition to its tolerance.
 pub(crate) const MIN_GROWTH_NS: f64 = 1.5e6;
 /// Pauses within this share of the longest new one count as equally long.

@@ -98,6 +98,11 @@ pub enum Start {
 }
 
 impl PairedComparison {
+    /// Returns whether the sides are two protocols, of which neither is a change of the other.
+    pub(crate) fn has_two_protocols(&self) -> bool {
+        self.base.protocol != self.head.protocol
+    }
+
     /// Returns the block request for one side.
     pub fn block_request(&self, setup: &SideSetup, load: BlockLoad) -> RowBlock {
         let SideSetup { protocol, settings, .. } = setup.clone();

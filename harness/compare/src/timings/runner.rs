@@ -34,6 +34,8 @@ const PILOT_COMMITS: [u64; 3] = [20, 400, 4_000];
 const PILOT_BLOCKS: usize = 9;
 const MIN_PILOT_TIME: Duration = Duration::from_millis(20);
 const MIN_COMMITS: u64 = 20;
+/// The block of a slower second protocol takes at most this many times as long as planned.
+const MAX_BLOCK_STRETCH: f64 = 8.0;
 /// The most seeds in a row under which the base of a workload may fail.
 const MAX_SKIPPED_SEEDS: usize = 12;
 /// The timeout of a block, which normally takes a fraction of a second.
@@ -124,7 +126,8 @@ fn run_until_decided<'a>(
         let blocks = blocks.as_ref().map_err(Clone::clone);
         let measure = |blocks: &CalibratedBlocks<'_>| {
             let round = blocks.round_on(core, number, &order(SIDES, number, plan.seed))?;
-            blocks.require_answers(&round[BASE].block, plan).map(|()| round)
+            blocks.require_answers(BASE, &round[BASE].block, plan)?;
+            blocks.require_answers(HEAD, &round[HEAD].block, plan).map(|()| round)
         };
         match blocks.and_then(|blocks| again_after_a_stall(|| measure(blocks))) {
             Ok(round) => {
@@ -238,9 +241,17 @@ impl<'a> CalibratedBlocks<'a> {
                 let pilot = of(commits).pilot()?;
                 // The head runs even so, because it may fail or violate a guarantee.
                 let of_head = |stalls| of(commits).round(&[HEAD]).and(Err(stalls));
-                of(commits).require_answers(&pilot, plan).or_else(of_head).map(|()| pilot)
+                of(commits).require_answers(BASE, &pilot, plan).or_else(of_head).map(|()| pilot)
             })?;
-            let per_s = pilot.throughput_per_s;
+            let mut per_s = pilot.throughput_per_s;
+            // Another protocol may be a thousand times slower, and would not finish a block of the base.
+            if spec.has_two_protocols() {
+                let of_head = again_after_a_stall(|| {
+                    let pilot = of(commits).round(&[HEAD])?.remove(0).block;
+                    of(commits).require_answers(HEAD, &pilot, plan).map(|()| pilot)
+                })?;
+                per_s = per_s.min(MAX_BLOCK_STRETCH * of_head.throughput_per_s);
+            }
             blocks = of(((per_s * seconds) as u64).max(MIN_COMMITS));
             if commits as f64 / per_s > MIN_PILOT_TIME.as_secs_f64() {
                 break;
@@ -262,13 +273,22 @@ impl<'a> CalibratedBlocks<'a> {
         Ok(blocks)
     }
 
-    /// Fails if a saturating block was idle for about a whole timeout beyond its planned length.
-    fn require_answers(&self, block: &Block, plan: &SamplingPlan) -> Result<(), ComparisonError> {
+    /// Fails if a saturating block was idle for about a whole timeout beyond its planned length. A change that stalls
+    /// is measured instead, because that is its loss.
+    fn require_answers(
+        &self,
+        side: usize,
+        block: &Block,
+        plan: &SamplingPlan,
+    ) -> Result<(), ComparisonError> {
         let BlockLoad::Saturated { commits, .. } = self.load else { return Ok(()) };
         let idle_s =
             commits as f64 * (1.0 / block.throughput_per_s - block.cpu_ns_per_commit.unwrap_or(0.0) / 1e9);
         let has_stalled = idle_s > 2.0 * plan.block_s(self.spec) + 0.8 * TIMEOUT_MS / 1e3;
-        if has_stalled { Err(ComparisonError::Stalls) } else { Ok(()) }
+        match ComparisonError::stall_of([&self.spec.base, &self.spec.head], side) {
+            Some(stall) if has_stalled => Err(stall),
+            _ => Ok(()),
+        }
     }
 
     fn pilot(&self) -> Result<Block, ComparisonError> {
@@ -337,10 +357,10 @@ impl<'a> CalibratedBlocks<'a> {
     }
 }
 
-/// Repeats a measurement in which the base seems to stall, because a pause of the machine looks the same.
+/// Repeats a measurement in which a side seems to stall, because a pause of the machine looks the same.
 fn again_after_a_stall<T>(measure: impl Fn() -> Result<T, ComparisonError>) -> Result<T, ComparisonError> {
     match measure() {
-        Err(ComparisonError::Stalls) => measure(),
+        Err(ComparisonError::Stalls(_)) => measure(),
         measured => measured,
     }
 }
@@ -478,9 +498,45 @@ mod tests {
             ..scripted(folder.path(), name, scripts)
         });
         let results = run_comparisons(&comparisons, &plan(), |_| ());
-        assert_eq!([&results[0].failure, &results[1].failure], [&Some(ComparisonError::Stalls), &None]);
+        assert_eq!(
+            [&results[0].failure, &results[1].failure],
+            [&Some(ComparisonError::Stalls("the base".into())), &None]
+        );
         assert!(matches!(results[2].failure, Some(ComparisonError::Head(SideFailure::Unsafe, _))));
         assert_eq!(results[3].failure, None);
+    }
+
+    #[test]
+    fn either_of_two_protocols_may_stall() {
+        let folder = tempfile::tempdir().unwrap();
+        let stalls = "ANSWER 1000 | sed s/:9/:2/";
+        for (name, scripts, stalled) in
+            [("a", [stalls, "ANSWER 1000"], "a"), ("b", ["ANSWER 1000", stalls], "other")]
+        {
+            let mut comparison = PairedComparison {
+                load: ComparisonLoad::Saturated(1),
+                ..scripted(folder.path(), name, scripts)
+            };
+            comparison.head.protocol = "other".into();
+            let failure = run_comparisons(&[comparison], &plan(), |_| ()).remove(0).failure;
+            assert_eq!(failure, Some(ComparisonError::Stalls(stalled.into())));
+        }
+    }
+
+    #[test]
+    fn the_blocks_of_two_protocols_suit_the_slower_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let scripts = ["ANSWER 1000 | sed s/:9/:1000000/", "ANSWER 1000 | sed s/:9/:1000/"];
+        let mut comparison = scripted(folder.path(), "a", scripts);
+        let commits_of = |comparison: &PairedComparison| {
+            let files = FreshFiles::of(std::slice::from_ref(comparison));
+            let load = CalibratedBlocks::new(comparison, &files, &plan(), &[0.0; 2]).unwrap().load;
+            let BlockLoad::Closed { commits, .. } = load else { panic!("{load:?}") };
+            (commits as f64 / plan().block_s(comparison)).round()
+        };
+        assert_eq!(commits_of(&comparison), 1e6);
+        comparison.head.protocol = "b".into();
+        assert_eq!(commits_of(&comparison), 8e3);
     }
 
     #[test]
