@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::pairing::OTHER_HARNESS;
 use consensus_bench_data::exact_values::row_of;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Better, Class, Metric, NumberKind, RowOfRun, ScenarioResult};
+use consensus_bench_data::results::{Better, Class, Metric, Number, NumberKind, RowOfRun, ScenarioResult};
 use consensus_bench_stats::{self as stats, Estimate};
 use consensus_bench_store::NamedRuns;
 use schemars::JsonSchema;
@@ -93,7 +93,7 @@ pub struct ComparedMetric {
     pub a: Measurement,
     /// The second side.
     pub b: Measurement,
-    /// `b` divided by `a`; none if the ratio is undefined.
+    /// `b` divided by `a`; none if the ratio is undefined, or if a side is only a bound.
     pub ratio: Option<f64>,
     /// The 95 % interval of the relative change from `a` to `b`; none if it cannot be computed.
     pub change: Option<RelativeChange>,
@@ -110,6 +110,30 @@ pub struct Measurement {
     pub lower: Option<f64>,
     /// Upper end of the 95 % interval.
     pub upper: Option<f64>,
+    /// What is known of the true value, if a limit of the benchmark kept it from being measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bound: Option<Bound>,
+}
+
+/// A limit of a value that could not be measured.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Bound {
+    /// The value is this or more, as after a time-out.
+    AtLeast(f64),
+    /// The value is less than this.
+    Below(f64),
+}
+
+impl Measurement {
+    /// Returns the value as `format` writes it, or the bound with its sign.
+    pub fn text(self, format: impl Fn(f64) -> String) -> String {
+        match self.bound {
+            Some(Bound::AtLeast(bound)) => format!("≥ {}", format(bound)),
+            Some(Bound::Below(bound)) => format!("< {}", format(bound)),
+            None => format(self.value),
+        }
+    }
 }
 
 /// The interval of a relative change, where 0.1 means 10 % more.
@@ -264,12 +288,12 @@ fn compare_row(
                 if !numbers.iter().all(|number| number.kind.is_value()) {
                     bounds.push(metric.key.name());
                 }
-                // Compare the stored values rather than bounds, and use only true 95 % intervals, not ranges.
+                // Keep the stored values beside the bounds, and use only true 95 % intervals, not ranges.
                 let [ours, theirs] = [(a, &numbers[0]), (b, &numbers[1])].map(|(side, number)| {
                     let (lower, upper) = number.interval().unzip();
                     Metric { lower, upper, ..side.row.metric(&metric.key).unwrap_or(metric).clone() }
                 });
-                metrics.push(compare_metrics(&ours, &theirs, served));
+                metrics.push(compare_metrics(&ours, &theirs, numbers.each_ref().map(bound_of), served));
             }
             Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.key)),
             None => {
@@ -356,16 +380,32 @@ fn is_same_kind(a: &Metric, b: &Metric) -> bool {
     a.unit == b.unit && a.class == b.class && a.better == b.better
 }
 
-fn compare_metrics(a: &Metric, b: &Metric, served: ServingSides) -> ComparedMetric {
-    let change = stats::relative_change(estimate(a), estimate(b));
+fn bound_of(number: &Number) -> Option<Bound> {
+    match number.kind {
+        NumberKind::AtLeast => Some(Bound::AtLeast(number.metric.value)),
+        NumberKind::BelowResolution => Some(Bound::Below(number.metric.value)),
+        _ => None,
+    }
+}
+
+fn compare_metrics(
+    a: &Metric,
+    b: &Metric,
+    bounds: [Option<Bound>; 2],
+    served: ServingSides,
+) -> ComparedMetric {
+    let (ratio, change) = match bounds {
+        [None, None] => (stats::ratio(a.value, b.value), stats::relative_change(estimate(a), estimate(b))),
+        _ => (None, None),
+    };
     ComparedMetric {
         name: a.key.to_string(),
         unit: a.unit.clone(),
         class: a.class,
         better: a.better,
-        a: Measurement { value: a.value, lower: a.lower, upper: a.upper },
-        b: Measurement { value: b.value, lower: b.lower, upper: b.upper },
-        ratio: stats::ratio(a.value, b.value),
+        a: Measurement { value: a.value, lower: a.lower, upper: a.upper, bound: bounds[0] },
+        b: Measurement { value: b.value, lower: b.lower, upper: b.upper, bound: bounds[1] },
+        ratio,
         change: change.map(|(lower, upper)| RelativeChange { lower, upper }),
         verdict: verdict(a, b, served),
     }

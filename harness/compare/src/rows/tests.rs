@@ -241,3 +241,27 @@ fn a_row_with_other_settings_is_not_compared_with_committed_counts() {
     assert_eq!(found.refused[0].reason, "it ran with batch = 3, but the committed row used the defaults");
     assert!(found.rows_gone.is_empty());
 }
+
+#[test]
+fn a_time_that_time_outs_have_entered_is_a_bound_without_a_ratio() {
+    use consensus_bench_data::metric::{RESPONSE_NS_MEAN, SUCCESS_RATIO};
+
+    let run = |success: f64| {
+        let mut run = files::sample_run();
+        run.results.truncate(1);
+        let like = Metric {
+            lower: None,
+            upper: None,
+            ..run.results[0].metric(metric::RESPONSE_NS_P99).unwrap().clone()
+        };
+        run.results[0].metrics = vec![
+            Metric { key: RESPONSE_NS_MEAN.clone(), value: 5e7, ..like.clone() },
+            Metric { key: SUCCESS_RATIO.clone(), value: success, unit: "1".into(), ..like },
+        ];
+        side("side", vec![run])
+    };
+    let comparison = compare_rows(&run(1.0), &run(0.6));
+    let mean = &comparison.rows[0].metrics[0];
+    assert_eq!((mean.a.bound, mean.b.bound, mean.ratio), (None, Some(Bound::AtLeast(5e7)), None));
+    assert!(comparison.to_string().contains("≥ 50.0 ms"), "{comparison}");
+}

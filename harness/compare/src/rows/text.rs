@@ -53,10 +53,10 @@ fn format_setting(setting: &SettingDifference) -> String {
 
 fn format_reading(reading: Measurement, metric: &ComparedMetric) -> String {
     // Rounding would make numbers look equal that are compared for equality.
-    let value = match metric.class {
-        Class::Exact => reading.value.to_string(),
-        _ => quantity::of_metric(&metric.name, reading.value, &metric.unit),
-    };
+    let value = reading.text(|value| match metric.class {
+        Class::Exact => value.to_string(),
+        _ => quantity::of_metric(&metric.name, value, &metric.unit),
+    });
     let interval = reading.lower.zip(reading.upper);
     match interval
         .and_then(|(lower, upper)| quantity::ends(&metric.name, reading.value, [lower, upper], &metric.unit))

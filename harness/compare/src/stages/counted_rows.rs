@@ -1,6 +1,6 @@
 //! Judges the rows of a scenario in virtual time that both sides have already counted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::counts::Values;
@@ -8,7 +8,7 @@ use crate::counts::side::{Counted, CountedSide};
 use crate::sides::{BASE, HEAD, SideSetup};
 use consensus_bench_data::exact_values::{exact_metrics, row_of};
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Better, ScenarioResult};
+use consensus_bench_data::results::{Better, NumberKind, ScenarioResult};
 use consensus_bench_data::scenario::Work;
 use consensus_bench_run::workloads::PLAIN_SEED;
 
@@ -44,17 +44,37 @@ pub(crate) fn judge_rows(
             settings: settings.clone(),
         })
     });
-    let report = judge_row_counts(
+    let mut report = judge_row_counts(
         rows,
         setups.each_ref().map(|setup| setup.as_ref().map(CountedSide::Program)),
         policy,
     );
+    mark_bounds(&mut report, rows);
     if !has_other_harness {
         return report;
     }
     let mut report = across_harnesses(report, &rows[HEAD].scenario.work);
     report.notes.push(OTHER_HARNESS.into());
     report
+}
+
+/// Marks the values that are only lower bounds. A bound of the head shows no gain, because the true value may be any higher.
+fn mark_bounds(report: &mut TierReport, rows: [&ScenarioResult; 2]) {
+    let bounds = rows.map(|row| {
+        let classify = row.classifier();
+        let bounded = row.metrics.iter().filter(|metric| classify(metric).kind == NumberKind::AtLeast);
+        bounded.map(|metric| &metric.key).collect::<BTreeSet<_>>()
+    });
+    for finding in &mut report.findings {
+        let is_gain = finding.is_gain();
+        let Some(change) = finding.change_mut() else { continue };
+        change.are_bounds = bounds.each_ref().map(|keys| keys.contains(&change.metric));
+        if is_gain && change.are_bounds[HEAD] && change.better == Better::Lower {
+            change.verdict = FindingVerdict::Inconclusive;
+            finding.effect = VerdictEffect::Warn;
+            finding.reason = Some("the head's value is only a lower bound".into());
+        }
+    }
 }
 
 /// Returns a report on rows that different harnesses have counted. A workload's script says what is counted, but in a scenario
@@ -142,5 +162,33 @@ mod tests {
         };
         assert_eq!(effects(Work::Path), [VerdictEffect::Warn, VerdictEffect::Block]);
         assert_eq!(effects(Work::Exact(Default::default())), [VerdictEffect::Warn; 2]);
+    }
+
+    #[test]
+    fn a_time_out_is_shown_as_a_bound_and_is_no_gain() {
+        use consensus_bench_data::results::{Class, Metric};
+
+        let row = |latency_ns: f64, success: f64| {
+            let mut row = consensus_bench_data::files::sample_run().results.remove(0);
+            let like = Metric { class: Class::Exact, lower: None, upper: None, ..row.metrics[0].clone() };
+            row.metrics = [(metric::CLIENT_LATENCY_NS_P99, latency_ns), (metric::SUCCESS_RATIO, success)]
+                .map(|(key, value)| Metric {
+                    key: key.clone(),
+                    value,
+                    better: key.quantity().better,
+                    ..like.clone()
+                })
+                .into();
+            row
+        };
+        let counted = CountedRows {
+            rows: [row(202e6, 1.0), row(59e6, 0.6)],
+            programs: [None, None],
+            has_other_harness: false,
+        };
+        let report = judge_rows(&counted, &Policy::shipped().unwrap());
+        let finding = report.findings.iter().find(|one| one.is_on(metric::CLIENT_LATENCY_NS_P99)).unwrap();
+        assert_eq!(finding.verdict(), FindingVerdict::Inconclusive);
+        assert_eq!(crate::view::Value { tier: Tier::Exact, finding }.sides_text(), ["202 ms", "≥ 59.0 ms"]);
     }
 }

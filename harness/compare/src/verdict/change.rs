@@ -20,6 +20,8 @@ pub struct Change {
     pub base: Option<f64>,
     /// The head's value.
     pub head: Option<f64>,
+    /// Whether the values of base and head are only lower bounds, as after time-outs.
+    pub are_bounds: [bool; 2],
     /// The change with its interval, where there is one.
     pub shift: Option<Shift>,
     /// The tolerated relative change.
@@ -65,6 +67,7 @@ impl Change {
             verdict: FindingVerdict::Passed,
             base: None,
             head: None,
+            are_bounds: [false; 2],
             shift: None,
             tolerance: 0.0,
             owner: None,

@@ -137,7 +137,7 @@ impl<'a> Value<'a> {
     /// Returns the values of base and head with their unit. Where pairs were measured, the head's value is the base's, scaled by
     /// their change, because the median of the head's own blocks is not used and may have moved differently.
     pub fn sides_text(&self) -> [String; 2] {
-        let Some(Change { base, head, shift, unit, metric, .. }) = self.finding.change() else {
+        let Some(Change { base, head, are_bounds, shift, unit, metric, .. }) = self.finding.change() else {
             return [NOTHING; 2].map(String::from);
         };
         let head = base.zip(*shift).map(|(base, shift)| base * (1.0 + shift.relative)).or(*head);
@@ -152,7 +152,11 @@ impl<'a> Value<'a> {
             format!("{} {unit}", quantity::distinctly(value, base, head))
         };
         let text = |value: Option<f64>| if needs_digits { value.map(exact) } else { rounded(value) };
-        [base, head].map(|value| text(value).map_or_else(|| NOTHING.into(), |text| sanitize(&text)))
+        [(base, are_bounds[0]), (head, are_bounds[1])].map(|(value, is_bound)| match text(value) {
+            Some(text) if is_bound => sanitize(&format!("≥ {text}")),
+            Some(text) => sanitize(&text),
+            None => NOTHING.into(),
+        })
     }
 
     fn is_new_pause(&self) -> bool {

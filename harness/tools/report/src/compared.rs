@@ -169,8 +169,8 @@ fn metric_cells(metric: &ComparedMetric) -> [Cell; 5] {
         .map(|one| format!(" [{} to {}]", quantity::change(one.lower), quantity::change(one.upper)));
     [
         Cell::code(metric.name.as_str()),
-        number(metric.a.value).into(),
-        number(metric.b.value).into(),
+        metric.a.text(number).into(),
+        metric.b.text(number).into(),
         (change + &interval.unwrap_or_default()).into(),
         marked_cell(metric.verdict, word),
     ]
