@@ -67,14 +67,8 @@ pub struct Decision {
 impl Report {
     /// Decides on the change.
     pub fn decision(&self) -> Decision {
-        let is_tolerated = |objection: &Objection| match objection {
-            Objection::Loss | Objection::Absence | Objection::Outdated => {
-                self.scope == Scope::Stored && !self.demands.fails_on_regression
-            }
-            Objection::Inconclusive => !self.demands.is_strict && self.scope != Scope::Proof,
-            _ => false,
-        };
-        let (tolerated, failing): (Vec<_>, Vec<_>) = self.objections().into_iter().partition(is_tolerated);
+        let (tolerated, failing): (Vec<_>, Vec<_>) =
+            self.objections().into_iter().partition(|objection| self.tolerates(*objection));
         let Some(&objection) = failing.first() else {
             let objection = tolerated.into_iter().find(|objection| objection.is_against_change());
             let word = match objection {
@@ -96,6 +90,17 @@ impl Report {
             Objection::Inconclusive | Objection::NoGain => (Word::NotProven, EXIT_INCONCLUSIVE),
         };
         Decision { word, objection: Some(objection), exit_code }
+    }
+
+    /// Returns whether the command succeeds in spite of an objection.
+    pub(crate) fn tolerates(&self, objection: Objection) -> bool {
+        match objection {
+            Objection::Loss | Objection::Absence | Objection::Outdated => {
+                self.scope == Scope::Stored && !self.demands.fails_on_regression
+            }
+            Objection::Inconclusive => !self.demands.is_strict && self.scope != Scope::Proof,
+            _ => false,
+        }
     }
 
     /// Returns everything that the policy holds against the change, the gravest first.

@@ -1,15 +1,16 @@
 //! Renders a report as JUnit XML for CI systems. A tier is a test suite, and a finding is a test case. Each suite has a
-//! case for the tier itself, so that a tier without findings still shows that it ran.
+//! case for the tier itself, so that a tier without findings still shows that it ran. A case fails only if the
+//! command does, so a loss that only warns or is merely *Worse* is a passing case with its numbers.
 
 use std::time::Duration;
 
 use super::words::{not_run_reason, sanitize};
-use super::{Value, headline};
+use super::{Value, headline, rivals};
 use consensus_bench_data::escape::printable;
 use consensus_bench_process::exit::EXIT_OK;
 use quick_junit::{NonSuccessKind, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
-use crate::verdict::{FindingVerdict, Report, TierReport, TierStatus};
+use crate::verdict::{FindingVerdict, Report, Scope, TierReport, TierStatus};
 
 /// The name of the report, and the class name of the tiers' own cases.
 const REPORT_NAME: &str = "consensus-bench gate";
@@ -40,7 +41,7 @@ fn suite(report: &Report, tier: &TierReport) -> TestSuite {
     suite.set_time(duration(tier));
     suite.add_test_case(case_of_tier(tier));
     suite.add_test_cases(
-        tier.findings.iter().map(|finding| case_of_finding(Value { tier: tier.tier, finding })),
+        tier.findings.iter().map(|finding| case_of_finding(report, Value { tier: tier.tier, finding })),
     );
     let notes = report
         .notes
@@ -74,16 +75,18 @@ fn case_of_tier(tier: &TierReport) -> TestCase {
     case(REPORT_NAME, tier.tier.name(), status, &format!("{} values judged", tier.judged))
 }
 
-fn case_of_finding(value: Value<'_>) -> TestCase {
+fn case_of_finding(report: &Report, value: Value<'_>) -> TestCase {
     let finding = value.finding;
     let remark = Some(value.remark()).filter(|remark| !remark.is_empty());
-    let sentence = [value.verdict_text()]
-        .into_iter()
-        .chain(value.numbers())
-        .chain(remark)
-        .collect::<Vec<_>>()
-        .join("; ");
-    let status = if value.is_blocking() {
+    let mut parts = if report.scope == Scope::Protocols && value.is_cost() {
+        vec![rivals::describe(report, &value)]
+    } else {
+        [value.verdict_text()].into_iter().chain(value.numbers()).collect()
+    };
+    parts.extend(remark);
+    let sentence = parts.join("; ");
+    let is_tolerated = value.objection().is_some_and(|objection| report.tolerates(objection));
+    let status = if value.is_blocking() && !is_tolerated {
         let kind = if finding.omission().is_some() { NonSuccessKind::Error } else { NonSuccessKind::Failure };
         let mut failure = TestCaseStatus::non_success(kind);
         failure.set_type(finding.verdict().name()).set_description(&sentence);
@@ -187,7 +190,30 @@ mod tests {
         assert!(xml.contains("message=\"not run, which the policy forbids: no tool\""), "{xml}");
     }
 
+    #[test]
+    fn stored_results_that_are_worse_fail_a_case_only_on_request() {
+        let mut report = Report { scope: Scope::Stored, ..samples::everything() };
+        report.tiers.retain(|tier| tier.tier == crate::verdict::Tier::Paired);
+        let xml = junit(&report).unwrap();
+        assert!(xml.contains("Worse: raft-rs is worse") && xml.contains("worse; 1.52"), "{xml}");
+        assert_eq!((counts(&xml)[0].1, report.decision().exit_code), ([4, 0, 2, 0], 0));
+        report.demands.fails_on_regression = true;
+        assert_eq!((counts(&junit(&report).unwrap())[0].1, report.decision().exit_code), ([3, 1, 2, 0], 3));
+    }
+
     proptest! {
+        #[test]
+        fn a_case_fails_if_and_only_if_the_command_does(
+            report in samples::any_report(),
+            scope in prop::sample::select(&[Scope::Gate, Scope::Proof, Scope::Programs, Scope::Protocols, Scope::Stored][..]),
+            fails_on_regression: bool,
+            is_strict: bool,
+        ) {
+            let report = Report { scope, demands: crate::verdict::Demands { fails_on_regression, is_strict }, ..report };
+            let has_failed = counts(&junit(&report).unwrap()).iter().any(|(_, [_, failed, _, errors])| failed + errors > 0);
+            prop_assert_eq!(has_failed, report.decision().exit_code != EXIT_OK);
+        }
+
         #[test]
         fn no_text_breaks_the_xml(report in samples::any_report()) {
             let xml = junit(&report).unwrap();

@@ -188,15 +188,16 @@ fn add_listing(page: &mut Page, Listing { tier, heads, lines }: &Listing<'_>, sc
         _ => "Counts".into(),
     };
     let rows = lines.iter().map(|(value, cells)| {
-        let of_column = |(head, text): (&&str, &String)| match *head {
+        let of_column = |(head, text): (&String, &String)| match head.as_str() {
             "row" | "metric" => Cell::code(shortened(text)),
-            "verdict" if value.is_blocking() => Cell::strong(text),
+            "verdict" if value.is_blocking() && !text.is_empty() => Cell::strong(text),
             _ => shortened(text).into(),
         };
         heads.iter().zip(cells).map(of_column).chain([shortened(&value.remark()).into()]).collect()
     });
     // The table gets the heading, unless it is empty.
-    let is_headed = page.table(&heading, &[&heads[..], &["note"]].concat(), rows);
+    let heads: Vec<&str> = heads.iter().map(String::as_str).chain(["note"]).collect();
+    let is_headed = page.table(&heading, &heads, rows);
     page.list(if is_headed { "" } else { &heading }, as_notes(&tier.notes).chain(as_notes(&tier.fine_print)));
 }
 

@@ -48,6 +48,25 @@ fn digits(ratio: f64) -> String {
     format!("{ratio:.*}", decimals as usize)
 }
 
+/// Formats the ratio with its interval, or returns an empty text if there is none.
+pub(super) fn ratio_text(value: &Value<'_>) -> String {
+    let Some((ratio, interval)) = ratio_of(value) else { return String::new() };
+    match interval.map(|ends| ends.map(digits)) {
+        Some([lower, upper]) if lower != upper => format!("{} [{lower}, {upper}]", digits(ratio)),
+        _ => digits(ratio),
+    }
+}
+
+/// Describes a cost in one line: each protocol with its value, and their ratio.
+pub(super) fn describe(report: &Report, value: &Value<'_>) -> String {
+    let [base, head] = sides(report);
+    let [of_base, of_head] = value.sides_text();
+    match ratio_text(value) {
+        ratio if ratio.is_empty() => format!("{base} {of_base}, {head} {of_head}"),
+        ratio => format!("{base} {of_base}, {head} {of_head}, ratio {ratio}"),
+    }
+}
+
 /// Returns the answer in one line, or `None` if nothing was measured.
 pub(super) fn answer(report: &Report) -> Option<String> {
     let [base, head] = sides(report);
@@ -73,13 +92,9 @@ pub(super) fn table(report: &Report) -> Table {
     let [base, head] = sides(report);
     let cells = |value: &Value<'_>| {
         let [of_base, of_head] = value.sides_text();
-        let ratio = ratio_of(value).map(|(ratio, interval)| match interval.map(|ends| ends.map(digits)) {
-            Some([lower, upper]) if lower != upper => format!("{} [{lower}, {upper}]", digits(ratio)),
-            _ => digits(ratio),
-        });
         let part = value.part().map(|part| format!(" ({part})")).unwrap_or_default();
         let benchmark = sanitize(&(value.finding.row.without_protocol() + &part));
-        [benchmark, value.cost(), of_base, of_head, ratio.unwrap_or_default()]
+        [benchmark, value.cost(), of_base, of_head, ratio_text(value)]
     };
     Table::new(&["benchmark", "", &base, &head, "ratio"])
         .right_aligned(&[2, 3])

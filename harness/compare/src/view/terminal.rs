@@ -113,15 +113,15 @@ fn every_value(listing: &Listing<'_>) -> Vec<String> {
         return Vec::new();
     }
     // The metric stands below its row, to leave room for the numbers.
-    let names = 1 + usize::from(listing.heads.contains(&"metric"));
+    let heads: Vec<&str> = listing.heads.iter().map(String::as_str).collect();
+    let names = 1 + usize::from(heads.contains(&"metric"));
     let stacked = |cells: &[&str]| -> Vec<String> {
         let name = cells[..names].join("\n").trim_end().into();
         [name].into_iter().chain(cells[names..].iter().map(|cell| cell.replace(" (", "\n("))).collect()
     };
     let rows =
         listing.lines.iter().map(|(_, cells)| stacked(&cells.iter().map(String::as_str).collect::<Vec<_>>()));
-    let table =
-        Table::with_heads(stacked(&listing.heads).into_iter().map(Into::into)).compact().wrapped_at(WIDTH);
+    let table = Table::with_heads(stacked(&heads).into_iter().map(Into::into)).compact().wrapped_at(WIDTH);
     let remarks = listing
         .lines
         .iter()

@@ -224,6 +224,24 @@ fn two_protocols_get_both_values_and_their_ratio() {
 }
 
 #[test]
+fn no_view_of_two_protocols_has_the_words_of_a_change() {
+    let findings = [
+        finding("commit/openraft", metric::THROUGHPUT_PER_S, -0.325),
+        finding("commit/openraft", metric::CPU_NS_PER_COMMIT, -0.2),
+        Finding::omitted("over_tcp/openraft", Omission::Unsupported, "it has no sockets"),
+    ];
+    let [base, head] = ["raft-rs", "openraft"].map(SideDescription::named);
+    let report = Report { scope: Scope::Protocols, base: Some(base), head, ..report(findings) };
+    for view in [full_text(&report), markdown(&report).replace('\\', ""), junit(&report).unwrap()] {
+        assert!(
+            ["1.48 [1.46, 1.50]", "675/s", "not judged"].iter().all(|part| view.contains(part)),
+            "{view}"
+        );
+        assert!(["worse", "better", "base", "head", "→"].iter().all(|word| !view.contains(word)), "{view}");
+    }
+}
+
+#[test]
 fn a_proof_says_whether_it_has_shown_less_time() {
     let proof = |tier, key| {
         let tiers = vec![TierReport {

@@ -2,7 +2,8 @@
 
 use crate::benchmark::LOOPS;
 use crate::verdict::{
-    Fact, Finding, FindingVerdict, Harm, Omission, Report, SideDescription, Tier, TierReport, TierStatus,
+    Fact, Finding, FindingVerdict, Harm, Omission, Report, Scope, SideDescription, Tier, TierReport,
+    TierStatus,
 };
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key, Kind, Part, Variant};
@@ -185,7 +186,11 @@ pub fn sides(report: &Report) -> [String; 2] {
 /// Names both sides in one line.
 pub fn describe_sides(report: &Report) -> String {
     let [base, head] = sides(report);
-    format!("base = {base}, head = {head}")
+    if report.scope == Scope::Protocols {
+        format!("{base} and {head}")
+    } else {
+        format!("base = {base}, head = {head}")
+    }
 }
 
 /// Describes the machine.

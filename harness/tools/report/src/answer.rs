@@ -1,10 +1,10 @@
 //! The sections of the page that shows whether the head is worse than the base.
 
 use consensus_bench_compare::rows::Verdict;
-use consensus_bench_compare::verdict::{Change, Report};
+use consensus_bench_compare::verdict::{Change, Report, Scope};
 use consensus_bench_compare::view::words::{self, not_run_reason};
 use consensus_bench_compare::view::{
-    Cause, Paste, Value, causes, grid, headline, legend, next_steps, values, verdict_of,
+    Cause, Paste, Value, causes, grid, headline, legend, listings, next_steps, values, verdict_of,
 };
 use consensus_bench_data::results::Better;
 use consensus_bench_table::quantity::counted;
@@ -23,13 +23,16 @@ const SMALLEST_SCALE: f64 = 0.001;
 /// Returns the decision, with the number of each verdict.
 pub(crate) fn conclusion(report: &Report) -> Conclusion {
     let headline = headline(report);
-    let verdicts: Vec<Verdict> =
-        values(report).filter(Value::is_cost).map(|value| verdict_of(value.finding)).collect();
+    let changes = values(report).filter(|value| value.is_cost() && report.scope != Scope::Protocols);
+    let verdicts: Vec<Verdict> = changes.map(|value| verdict_of(value.finding)).collect();
     Conclusion::titled(headline.line, headline.mark, &verdicts)
 }
 
 /// Renders the names of the base and the head.
 pub(crate) fn sides(report: &Report) -> Markup {
+    if report.scope == Scope::Protocols {
+        return html! { p.facts { span { (words::describe_sides(report)) } } };
+    }
     html! {
         p.facts {
             @for (name, side) in ["base", "head"].iter().zip(words::sides(report)) {
@@ -93,6 +96,15 @@ pub(crate) fn benchmarks(report: &Report) -> Option<Markup> {
         values(report).filter(|value| value.is_cost() && value.sides()[0].is_some()).collect();
     values.sort_by(Value::by_size);
     values.first()?;
+    if report.scope == Scope::Protocols {
+        let tables = listings(report).filter(|listing| !listing.lines.is_empty()).map(|listing| {
+            let rows = listing.lines.into_iter().map(|(_, cells)| cells);
+            Table::with_heads(listing.heads.into_iter().map(Into::into)).with_rows(rows)
+        });
+        return Some(
+            html! { @for table in tables { (table.of_class("numbers").scrolling("Values and their ratios").html()) } },
+        );
+    }
     let (counts, shown): (Vec<_>, Vec<_>) =
         values.into_iter().partition(|value| value.is_count() && verdict_of(value.finding) == Verdict::Same);
     Some(html! {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 
 use consensus_bench_compare::rows::Comparison;
-use consensus_bench_compare::verdict::Report;
+use consensus_bench_compare::verdict::{Report, Scope};
 use consensus_bench_data::sharing::{self, shared_text};
 use consensus_bench_profile::growing;
 use consensus_bench_run::workloads::growth::Growth;
@@ -146,7 +146,11 @@ pub fn answer_page(report: &Report) -> String {
         report.findings().filter(|finding| finding.change().is_some()).map(|finding| finding.row.protocol()),
     );
     let sections = [
-        section("differences", "What changed", answer::verdicts(report)),
+        section(
+            "differences",
+            if report.scope == Scope::Protocols { "What differs" } else { "What changed" },
+            answer::verdicts(report),
+        ),
         section("benchmarks", "Every benchmark", answer::benchmarks(report)),
     ];
     verdict_document(&answer::conclusion(report), answer::sides(report), &sections, &looks)
