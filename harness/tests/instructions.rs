@@ -19,10 +19,19 @@ include!("../../protocols/consensus-bench-protocol/example.rs");
 /// thread.
 static CHANGE: [u8; 27] = *b"the change of this program0";
 const EAGER: Tunable = Tunable::flag("eager_flag", false);
+/// Each replica holds more memory under this setting, so that it is worth counting.
+const ROOMY: Tunable = Tunable::flag("roomy_flag", false);
 /// Both sides fail under this setting.
 const BROKEN: Tunable = Tunable::flag("broken_flag", false);
 const OF_INSTRUCTIONS: &str = "exact.scenarios = ['small_writes']\npaired.effect = 'ignore'";
+/// All tiers judge, but only one workload has instructions.
+const OF_ALL: &str = "paired = { block_ms = 10, screen_pairs = 6, tolerance = 1.0 }\n\
+    rule = [{ tier = 'instructions', effect = 'ignore' }, { tier = 'instructions', scenario = 'small_writes', effect = 'block' }]";
 const OF_SETTINGS: &str = "instructions.effect = 'ignore'\npaired.effect = 'ignore'";
+
+#[global_allocator]
+static ALLOCATOR: consensus_bench::resources::CountingAllocator =
+    consensus_bench::resources::CountingAllocator;
 
 fn change() -> u8 {
     black_box(&CHANGE)[CHANGE.len() - 1]
@@ -32,7 +41,7 @@ struct Changed;
 
 impl Protocol for Changed {
     fn descriptor(&self) -> Descriptor {
-        Descriptor { tunables: &[EAGER, BROKEN], ..PrimaryBackup.descriptor() }
+        Descriptor { tunables: &[EAGER, ROOMY, BROKEN], ..PrimaryBackup.descriptor() }
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
@@ -46,8 +55,14 @@ impl Protocol for Changed {
         if spec.settings.get(&EAGER) == 1.0 && change() == b'C' {
             return Err(LaunchError::Settings("the checksum is never eager".into()));
         }
-        Ok(Replicas::new(DriverOptions::of(&self.descriptor()), |boot: Boot<Command>| {
-            Ok(Checking(Backup { id: boot.id, replicas: boot.replicas, open: Vec::new(), delivered: 0 }))
+        let room = if spec.settings.get(&ROOMY) == 1.0 { 10_000 } else { 0 };
+        Ok(Replicas::new(DriverOptions::of(&self.descriptor()), move |boot: Boot<Command>| {
+            Ok(Checking(Backup {
+                id: boot.id,
+                replicas: boot.replicas,
+                open: Vec::with_capacity(room),
+                delivered: 0,
+            }))
         }))
     }
 }
@@ -132,6 +147,25 @@ fn more_instructions_block_with_their_function_and_are_counted_once(at: &Folder,
     assert!(other.contains("callgrind can't count changed"), "{other}");
 }
 
+fn a_confirmed_loss_spares_the_instructions_under_other_settings(at: &Folder, search_path: &str) {
+    if consensus_bench_callgrind::valgrind_version().is_none() {
+        return skip::unavailable("it needs valgrind: `apt-get install valgrind`");
+    }
+    let page = || fs::read_to_string(at.0.path().join("home/compared.html")).unwrap();
+    at.compare("checksum", OF_ALL, search_path, 3);
+    assert!(
+        page().contains("under other settings are not counted")
+            && !page().contains("small_writes/changed/roomy_flag=1")
+    );
+    at.compare(
+        "checksum",
+        &OF_ALL.replace("'block'", "'warn'").replace("paired = {", "paired = { effect = 'ignore',"),
+        search_path,
+        0,
+    );
+    assert!(page().contains("small_writes/changed/roomy_flag=1"));
+}
+
 fn a_library_with_threads_is_not_counted(at: &Folder, search_path: &str) {
     if consensus_bench_callgrind::valgrind_version().is_none() {
         return skip::unavailable("it needs valgrind: `apt-get install valgrind`");
@@ -174,6 +208,7 @@ fn main() -> ExitCode {
     }
     let search_path = env::var("PATH").unwrap();
     more_instructions_block_with_their_function_and_are_counted_once(&at, &search_path);
+    a_confirmed_loss_spares_the_instructions_under_other_settings(&at, &search_path);
     a_library_with_threads_is_not_counted(&at, &search_path);
     without_valgrind_a_note_says_what_is_not_seen(&at);
     a_setting_blocks_if_only_the_head_fails_under_it(&at, &search_path);

@@ -49,7 +49,8 @@ pub fn compare(
     observer: Observer<'_>,
 ) -> Vec<Findings> {
     let mut found: Vec<Findings> = pairings.iter().map(|pairing| plan(pairing, options)).collect();
-    let counted = count_all(pairings, &Stages { options, observer, surveys }, &mut found);
+    let stages = Stages { options, observer, surveys };
+    let counted = count_all(pairings, &stages, &mut found);
     let mut open = Vec::new();
     for one in counted.iter().filter(|_| options.judges(Tier::Paired)) {
         let found = &mut found[one.index];
@@ -76,6 +77,9 @@ pub fn compare(
             break;
         }
         passes.push(Measured::run(due, pairings, options, observer, &mut found));
+    }
+    for one in &counted {
+        stages.count_postponed(&pairings[one.index], one, &mut found[one.index]);
     }
     for (index, timing) in open {
         let reason = "the other benchmarks are not timed, because a loss is confirmed";
@@ -199,8 +203,9 @@ fn count_all(pairings: &[Pairing], stages: &Stages<'_>, found: &mut [Findings]) 
     all.sort_by_key(|one| one.index);
     // A comparison of some workloads leaves much unmeasured on purpose.
     let whole = all.iter().find(|one| one.is_reached && pairings[one.index].has_all_paths());
-    let is_complete =
-        found.iter().all(|one| one.instructions.status == TierStatus::Ran) && !of_head.is_empty();
+    let is_complete = found.iter().all(|one| one.instructions.status == TierStatus::Ran)
+        && all.iter().all(|one| one.postponed.is_empty())
+        && !of_head.is_empty();
     if let Some(CountedPairing { index, .. }) = whole.filter(|_| is_complete) {
         found[*index]
             .instructions

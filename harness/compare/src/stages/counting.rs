@@ -7,10 +7,12 @@ use crate::sides::BASE;
 use crate::sides::HEAD;
 use crate::timings::workloads::Surveyed;
 use consensus_bench_callgrind::Executed;
+use consensus_bench_load::interrupt;
 use consensus_bench_run::workloads::Workload;
 use consensus_bench_run::workloads::WorkloadOutcome;
 
 use super::counts;
+use super::settlement::standing_losses;
 use crate::benchmark::PATHS_NAME;
 use crate::findings::Findings;
 use crate::instructions::{Counter, Subject};
@@ -33,7 +35,12 @@ pub(crate) struct CountedPairing {
     pub(crate) surveyed: Vec<Surveyed>,
     /// Whether the change may reach it. Counts that differ overrule the sources.
     pub(crate) is_reached: bool,
+    /// The settings whose instructions are counted only if the timings overrule a loss.
+    pub(crate) postponed: Vec<SurveyedVariant>,
 }
+
+/// A pairing under another setting, with its survey.
+pub(crate) type SurveyedVariant = (Pairing, Vec<Surveyed>);
 
 impl Stages<'_> {
     /// Counts the pairings with these indices, which have one protocol and the same programs. Returns those that can be timed,
@@ -55,7 +62,12 @@ impl Stages<'_> {
                 found[index].of_tier(first).notes.extend(pairing.note_on_harness());
             }
             let differs = surveyed.iter().any(|one| one.costs().is_some() && !one.behaves_alike());
-            counted.push(CountedPairing { index, surveyed, is_reached: pairing.is_reached || differs });
+            counted.push(CountedPairing {
+                index,
+                surveyed,
+                is_reached: pairing.is_reached || differs,
+                postponed: Vec::new(),
+            });
         }
         self.tell_largest_loss(indices.iter().flat_map(|&index| &found[index].counts.findings));
         for one in counted.iter().filter(|one| !one.is_reached) {
@@ -68,59 +80,77 @@ impl Stages<'_> {
                 );
             }
         }
-        let reached = || counted.iter().filter(|one| one.is_reached);
         let mut counter = Counter::new(self.options, self.observer, self.surveys);
         if self.options.judges(Tier::Instructions) {
-            let subjects = reached().map(|one| Subject {
+            let subjects = counted.iter().filter(|one| one.is_reached).map(|one| Subject {
                 index: one.index,
                 pairing: &pairings[one.index],
                 surveyed: &one.surveyed,
             });
             counter.judge(&subjects.collect::<Vec<_>>(), found);
         }
-        for one in
-            reached().filter(|_| self.options.judges(Tier::Exact) || self.options.judges(Tier::Instructions))
-        {
-            self.count_variants(&pairings[one.index], &one.surveyed, &mut counter, &mut found[one.index]);
+        let has_counts = self.options.judges(Tier::Exact) || self.options.judges(Tier::Instructions);
+        for one in counted.iter_mut().filter(|one| one.is_reached && has_counts) {
+            let pairing = &pairings[one.index];
+            let found = &mut found[one.index];
+            let variants = self.count_variants(pairing, &one.surveyed, found);
+            if !self.options.judges(Tier::Instructions) || found.instructions.status != TierStatus::Ran {
+                continue;
+            }
+            // Only a caller that runs the timings too learns in time whether the loss stands.
+            if self.options.judges(Tier::Paired) && !standing_losses(pairing, self.options, found).is_empty()
+            {
+                one.postponed = variants;
+            } else {
+                count_instructions(&variants, &mut counter, found);
+            }
         }
         (counted, counter.of_head)
     }
 
-    /// Counts a pairing under its other settings. Of those rows only the changes are listed.
+    /// Counts the instructions that have waited for the timings, unless a loss still stands.
+    pub(crate) fn count_postponed(&self, pairing: &Pairing, counted: &CountedPairing, found: &mut Findings) {
+        if counted.postponed.is_empty() || interrupt::requested() {
+            return;
+        }
+        if standing_losses(pairing, self.options, found).is_empty() {
+            let mut counter = Counter::new(self.options, self.observer, self.surveys);
+            return count_instructions(&counted.postponed, &mut counter, found);
+        }
+        found.instructions.fine_print.push(format!(
+            "the instructions of {} under other settings are not counted, because a loss is confirmed",
+            pairing.name
+        ));
+    }
+
+    /// Counts a pairing under its other settings, and returns those that have a survey.
     fn count_variants(
         &self,
         pairing: &Pairing,
         usual: &[Surveyed],
-        counter: &mut Counter<'_>,
         found: &mut Findings,
-    ) {
+    ) -> Vec<SurveyedVariant> {
         (self.observer.progress)(&format!("counts of {} under other settings", pairing.name));
         let variants = self.surveys.variants(pairing, usual);
         // A setting under which the base fails too blocks nothing.
         let options = CompareOptions { tolerates_known: true, ..*self.options };
-        let mut varied = [Findings::default()];
+        let mut varied = Findings::default();
         for (varied_pairing, error) in &variants.failures {
             let tier = options.first_tier().unwrap_or(Tier::Exact);
-            varied[0].add_failure(tier, &varied_pairing.row(PATHS_NAME), error, options.policy);
+            varied.add_failure(tier, &varied_pairing.row(PATHS_NAME), error, options.policy);
         }
-        let with_survey = |pairing| Some((pairing, self.judge_counts(pairing, &options, &mut varied[0])?));
-        let surveyed: Vec<(&Pairing, Vec<Surveyed>)> =
-            variants.pairings.iter().filter_map(with_survey).collect();
-        soften_trades(&mut varied[0].counts.findings, &surveyed);
+        let mut surveyed = Vec::new();
+        for pairing in variants.pairings {
+            let survey = self.judge_counts(&pairing, &options, &mut varied);
+            surveyed.extend(survey.map(|survey| (pairing, survey)));
+        }
+        keep_changes(&mut varied.counts.findings, &surveyed);
         if !found.iter().any(is_against_change) {
-            self.tell_largest_loss(varied[0].counts.findings.iter());
-        }
-        if self.options.judges(Tier::Instructions) && found.instructions.status == TierStatus::Ran {
-            let subjects = surveyed.iter().map(|(pairing, surveyed)| Subject { index: 0, pairing, surveyed });
-            counter.judge(&subjects.collect::<Vec<_>>(), &mut varied);
-        }
-        let [mut varied] = varied;
-        soften_trades(&mut varied.instructions.findings, &surveyed);
-        for tier in [&mut varied.counts, &mut varied.instructions] {
-            tier.findings.retain(|one| one.verdict() != FindingVerdict::Passed || one.shows_library());
+            self.tell_largest_loss(varied.counts.findings.iter());
         }
         varied.counts.notes.extend(variants.notes.into_iter().filter(|_| self.options.judges(Tier::Exact)));
         found.include(varied);
+        surveyed
     }
 
     /// Surveys a pairing and judges its counts. Returns `None` if it hangs, so that it is not run again.
@@ -166,9 +196,19 @@ impl Stages<'_> {
     }
 }
 
-/// Lets a loss under another setting only warn if the sides behave differently, unless the cost doubles. Nobody has tuned
-/// that setting for the workload, so a harmless change of timing can move its counts by a third.
-fn soften_trades(findings: &mut [Finding], variants: &[(&Pairing, Vec<Surveyed>)]) {
+/// Adds the findings on the instructions under other settings.
+fn count_instructions(variants: &[SurveyedVariant], counter: &mut Counter<'_>, found: &mut Findings) {
+    let subjects = variants.iter().map(|(pairing, surveyed)| Subject { index: 0, pairing, surveyed });
+    let mut varied = Findings::default();
+    counter.judge(&subjects.collect::<Vec<_>>(), std::slice::from_mut(&mut varied));
+    keep_changes(&mut varied.instructions.findings, variants);
+    found.include(varied);
+}
+
+/// Keeps only the changes under other settings. A loss only warns if the sides behave differently, unless the cost doubles.
+/// Nobody has tuned that setting for the workload, so a harmless change of timing can move its counts by a third.
+fn keep_changes(findings: &mut Vec<Finding>, variants: &[SurveyedVariant]) {
+    findings.retain(|one| one.verdict() != FindingVerdict::Passed || one.shows_library());
     for (pairing, surveyed) in variants {
         for unlike in surveyed.iter().filter(|one| !one.behaves_alike()) {
             let row = pairing.row(unlike.workload.name());

@@ -1,5 +1,6 @@
 //! Ends a comparison that knows its answer. After a blocking loss of a count or of instructions, only those timings run that the
-//! first lines of the report and an acceptance need. A comparison that can still pass is never shortened.
+//! first lines of the report and an acceptance need, and no instructions are counted under other settings.
+//! A comparison that can still pass is never shortened.
 
 use consensus_bench_data::metric::{self, Key};
 
