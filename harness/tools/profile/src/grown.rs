@@ -135,7 +135,7 @@ fn certain_growth(
     let losses: Vec<Excess<'_>> = views.iter().flat_map(|[base, head]| base.excesses_over(head)).collect();
     for [base, head] in views {
         let mut grown = head.excesses_over(base);
-        grown.retain(|one| EXPLAINING_RATIO.contains(&(one.cost / whole)));
+        grown.retain(|one| has_name(one.function) && EXPLAINING_RATIO.contains(&(one.cost / whole)));
         let may_have_moved =
             |one: &Excess<'_>| losses.iter().any(|lost| MOVED_RATIO.contains(&(lost.cost / one.cost)));
         // A function that seems to have moved may be the cause after all, so beside it no small growth is named.
@@ -217,6 +217,11 @@ fn are_namesakes(one: &str, other: &str) -> bool {
     one == other || one == without_type(other) || without_type(one) == other
 }
 
+/// Returns whether a reader can look a function up, which a closure without its enclosing function does not allow.
+pub(super) fn has_name(function: &str) -> bool {
+    !without_package(function).starts_with(['{', '('])
+}
+
 /// Returns `step` for `step (raft)` and for `raft/src/raft.rs: step`.
 pub(super) fn without_package(function: &str) -> &str {
     match function.split_once(".rs: ") {
@@ -237,6 +242,17 @@ mod tests {
             all: 1_000,
             functions: functions.iter().map(|&(name, count)| (name.into(), count)).collect(),
             ..FunctionSamples::default()
+        }
+    }
+
+    #[test]
+    fn a_closure_is_never_named() {
+        for closure in
+            ["{closure#0} (raft)", "raft/src/raft.rs: {closure#0}", "raft/src/raft.rs: {async_block#1}"]
+        {
+            let base = samples(&[(closure, 100), ("step", 900)]);
+            let head = samples(&[(closure, 550), ("step", 450)]);
+            assert_eq!(explain([&base, &head], [1_000.0, 2_000.0], &[], |_| "all".into()).function, None);
         }
     }
 

@@ -20,7 +20,7 @@ use consensus_bench_run::workloads::{PLAIN_SEED, Workload};
 use crate::Stack;
 use crate::attribution::attribute_stack;
 use crate::culprits::{culprit, inclusive_samples};
-use crate::grown::{FunctionSamples, explain, outline_of};
+use crate::grown::{FunctionSamples, explain, has_name, outline_of};
 use crate::sampling::{Causes, CountedEvent, line_tables_warning};
 use crate::simulated::{Enough, sample_events, sample_workload};
 
@@ -127,7 +127,10 @@ pub(crate) fn main_cause(protocol: &Registration, workload: &Workload, key: &Key
         note!("{warning}");
         return None;
     }
-    culprit(&stacks).or_else(|| Some(own_samples(&stacks).into_iter().max_by_key(|(_, samples)| *samples)?.0))
+    culprit(&stacks).or_else(|| {
+        let (function, _) = own_samples(&stacks).into_iter().max_by_key(|(_, samples)| *samples)?;
+        has_name(&function).then_some(function)
+    })
 }
 
 /// Returns the stacks behind a metric, and the number of samples for each unit of their weights.
