@@ -395,6 +395,13 @@ impl Policy {
             || self.of_base.as_deref().is_some_and(blocks_in_base)
     }
 
+    /// Returns whether a tier runs, but neither its section nor a rule lets it block.
+    pub fn only_warns(&self, tier: Tier) -> bool {
+        let policies = [self].into_iter().chain(self.of_base.as_deref());
+        self.runs(tier)
+            && policies.flat_map(|policy| policy.effects(tier)).all(|effect| effect != VerdictEffect::Block)
+    }
+
     /// Returns the effects that a tier's section and rules set.
     fn effects(&self, tier: Tier) -> impl Iterator<Item = VerdictEffect> {
         let rules = self.rules.iter().filter(move |rule| rule.tier.is_none_or(|own| own == tier));

@@ -1,5 +1,11 @@
 //! Tests that every tier runs in the head's build, and that nothing which a change removes goes unsaid.
 
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use consensus_bench_compare::view::json::{GateReport, GateVerdict};
+
 use super::{BRIEF_POLICY, Repository, forwarding, reported};
 
 /// The exit code of a gate that runs in a build with the feature `marked`.
@@ -56,6 +62,72 @@ fn a_head_that_the_policy_cannot_build_is_no_pass() {
     repository.write("main.rs", "fn main() {}");
     let (code, said) = repository.gate("--tier safety");
     assert!(code == Some(1) && said.contains("`own` must run `consensus_bench::cli::main`"), "{said}");
+}
+
+#[test]
+fn a_head_that_does_not_build_gets_its_report_in_the_format_that_was_asked_for() {
+    let repository = with_change("#[cfg(feature = \"marked\")] broken();");
+    let output = repository.run("gate --protocol raft-rs --tier safety --format json");
+    let report = GateReport::parse("stdout".as_ref(), &output.stdout).unwrap();
+    assert_eq!((output.status.code(), report.verdict), (Some(1), GateVerdict::ToolFailure));
+    assert!(report.tiers[0].findings[0].reason.as_ref().unwrap().contains("cannot find function"));
+}
+
+#[test]
+fn the_script_reports_a_head_that_does_not_build_and_does_not_blame_it_for_a_full_disk() {
+    let repository = Repository::new();
+    let manifest = "package = { name = 'own', edition = '2024' }\nbin = [{ name = 'consensus-bench', path = 'main.rs' }]\n[workspace]";
+    repository.write("Cargo.toml", manifest);
+    repository
+        .write("full-disk", "#!/bin/sh\necho 'ld: final link failed: No space left on device' >&2; exit 1");
+    let linker = repository.path().join("full-disk");
+    std::fs::set_permissions(&linker, PermissionsExt::from_mode(0o755)).unwrap();
+    for (program, headline, reason) in [
+        ("fn main() { \"a\\\\<\" + 1; }", "## Blocked: the head does not build", "cannot add"),
+        ("fn main() {}", "## No verdict: the head can't be built on this machine", "No space left"),
+    ] {
+        repository.write("main.rs", program);
+        let output = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("ci/gate"))
+            .args("HEAD -- --write markdown=a.md --write=json=a.json --write junit=a.xml".split(' '))
+            .current_dir(repository.path())
+            .env("CONSENSUS_BENCH_PACKAGE", "own")
+            .env("RUSTFLAGS", format!("-C linker={}", linker.display()))
+            .env_remove("CARGO_TARGET_DIR")
+            .env_remove("CONSENSUS_BENCH_HOME")
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(1));
+        let report = GateReport::read(&repository.path().join("a.json")).unwrap();
+        assert_eq!(report.verdict, GateVerdict::ToolFailure);
+        assert_eq!(report.tiers[0].findings.is_empty(), headline.contains("No verdict"));
+        assert!(repository.read("a.md").contains(headline), "{}", repository.read("a.md"));
+        assert!(
+            ["a.md", "a.json", "a.xml"].iter().all(|file| repository.read(file).contains(reason)),
+            "{report:?}"
+        );
+    }
+}
+
+#[test]
+fn a_tier_that_only_warns_must_finish_even_so() {
+    let repository = Repository::new();
+    repository.write("baselines/exact.json", "damaged");
+    let gate = |effect: &str| {
+        repository.write(
+            "ci/policy.toml",
+            &BRIEF_POLICY.replace("[exact]", &format!("[exact]\neffect = '{effect}'")),
+        );
+        let (code, said) = repository.gate("--tier safety,exact");
+        (code, said.split_whitespace().collect::<Vec<_>>().join(" "))
+    };
+    let (code, said) = gate("warn");
+    assert!(
+        code == Some(5)
+            && said.starts_with("No verdict")
+            && said.contains("`effect = \"ignore\"` in [exact]"),
+        "{said}"
+    );
+    assert_eq!(gate("ignore").0, Some(0));
 }
 
 #[test]

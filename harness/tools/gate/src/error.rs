@@ -15,8 +15,9 @@ use thiserror::Error;
 
 use crate::instructions_error::InstructionsError;
 use crate::noise::NoiseError;
-use crate::options::BASE;
+use crate::options::{BASE, HEAD};
 use crate::source::SourceError;
+use crate::source::cargo::first_error;
 use consensus_bench_compare::policy::PolicyError;
 
 /// The reason why there is no report.
@@ -93,6 +94,16 @@ impl GateError {
             GateError::Noise(NoiseError::OtherMachine { .. }) | GateError::BaseCounts(_) => EXIT_BASELINE,
             GateError::Side(ComparisonError::Base(..)) => EXIT_BASELINE,
             _ => EXIT_TOOL,
+        }
+    }
+
+    /// Returns the compiler's first error if the head does not build.
+    pub(crate) fn build_error_of_head(&self) -> Option<String> {
+        match self {
+            GateError::Source(SourceError::Build { name, output }) if name == HEAD => {
+                Some(first_error(output))
+            }
+            _ => None,
         }
     }
 

@@ -28,7 +28,7 @@ use thiserror::Error;
 use self::conformance::Touched;
 use crate::error::GateError;
 use crate::options::{BASE, GateOptions, HEAD};
-use crate::run::check_policy;
+use crate::run::{check_policy, unbuilt_head};
 use crate::sides::is_same_program;
 use crate::source;
 use crate::source::cargo::first_error;
@@ -165,6 +165,10 @@ pub fn prove(
     match run_checks(&mut proof, &mut gate, registration, &options.patches, &progress) {
         // A step that Ctrl-C interrupted must not count as a failure.
         _ if interrupt::requested() => gate.end_tier(TierReport::new(Tier::Paired)),
+        Err(ProveError::Gate(error)) => match error.build_error_of_head() {
+            Some(reason) => gate.end_tier(unbuilt_head(Tier::Exact, reason)),
+            None => return Err(shorten_build_error(error)),
+        },
         ended => ended?,
     }
     let timings: Vec<Finding> = gate.earlier.iter().flat_map(|tier| tier.findings.clone()).collect();
@@ -280,7 +284,7 @@ fn run_checks(
         patches => Touched::Packages(patches.iter().map(|patch| patch.package.clone()).collect()),
     };
     let tests = conformance::find(&trees[1], &touched)?;
-    let Some(built) = gate.build_programs(progress).map_err(shorten_build_error)? else { return Ok(()) };
+    let Some(built) = gate.build_programs(progress)? else { return Ok(()) };
     if is_same_program(&built.base, &built.head) {
         let finding =
             Finding::omitted(SOURCES_ROW, Omission::SameProgram, "both sides build the same program");

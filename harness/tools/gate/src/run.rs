@@ -23,10 +23,8 @@ use crate::options::{BASE, GateOptions, HEAD};
 use crate::record::{EXACT_PATH, has_no_counts};
 use crate::schedule_files::hang_finding;
 use crate::sides::{BuiltPrograms, Checkouts, io_error};
-use crate::source::SourceError;
-use crate::source::cargo::first_error;
 use crate::tiers::Gate;
-use consensus_bench_compare::policy::{PolicyError, metric_names, project_folder};
+use consensus_bench_compare::policy::{Policy, PolicyError, metric_names, project_folder};
 use consensus_bench_compare::verdict::{
     Fact, Finding, Objection, Omission, Report, SOURCES_ROW, Scope, SideDescription, Tier, TierReport,
     VerdictEffect, split_row,
@@ -127,6 +125,7 @@ fn run_tiers(
     }
     gate.note_rules_without_effect(&tiers);
     let (mut advice, acceptance) = gate.accepted.advice(&tiers, &names);
+    advice.extend(advice_on_warning_tiers(&tiers, &strict.policy));
     let has_all_costs =
         [Tier::Exact, Tier::Instructions, Tier::Paired].iter().all(|tier| options.tiers.contains(tier));
     let has_loss = tiers.iter().flat_map(|tier| &tier.findings).any(Finding::is_blocking_loss);
@@ -144,7 +143,7 @@ fn run_tiers(
     Ok(Report { advice, acceptance, folder, edits, ..report })
 }
 
-/// Returns the report of a gate that ends because a replica hangs. It blocks regardless of the policy, because nothing
+/// Returns the report of a gate that ends because a replica hangs or crashes the process. It blocks regardless of the policy, because nothing
 /// else is judged. `commit` is the head's.
 pub(crate) fn hang_report(
     hang: &Hang,
@@ -155,8 +154,9 @@ pub(crate) fn hang_report(
     let findings = Vec::from_iter(hang_finding(hang, &store.home.join(FINDINGS), VerdictEffect::Block));
     let base = options.base.clone().map(|name| SideDescription { name, commit: None });
     let head = SideDescription { name: HEAD.into(), commit };
-    let notes =
-        vec!["a hanging replica cannot be stopped, so the gate exited and has no other results".into()];
+    let notes = vec![
+        "a replica that hangs or crashes its process ends the gate, which so has no other results".into(),
+    ];
     gate_report(
         options,
         vec![TierReport { judged: 1, findings, ..TierReport::new(Tier::Safety) }],
@@ -168,17 +168,30 @@ pub(crate) fn hang_report(
 
 /// Returns the report of a gate that an error has ended. A head that does not build is blocked, with the compiler's first error.
 pub(crate) fn error_report(error: &GateError, options: &GateOptions, commit: Option<String>) -> Report {
-    let tier = TierReport::new(options.tiers.first().copied().unwrap_or(Tier::Safety));
-    let tier = match error {
-        GateError::Source(SourceError::Build { name, output }) if name == HEAD => {
-            let finding =
-                Finding::new(SOURCES_ROW, Fact::Failure, VerdictEffect::Block).because(first_error(output));
-            TierReport { findings: vec![finding], ..tier }.omitted(Omission::Error, first_error(output))
-        }
-        error => tier.omitted(error.omission(), error.to_string()),
+    let tier = options.tiers.first().copied().unwrap_or(Tier::Safety);
+    let tier = match error.build_error_of_head() {
+        Some(reason) => unbuilt_head(tier, reason),
+        None => TierReport::new(tier).omitted(error.omission(), error.to_string()),
     };
     let head = SideDescription { name: HEAD.into(), commit };
     gate_report(options, vec![tier], options.base.clone().map(SideDescription::named), head, Vec::new())
+}
+
+/// Returns the tier that has ended because the head does not build, for this reason.
+pub(crate) fn unbuilt_head(tier: Tier, reason: String) -> TierReport {
+    let finding = Finding::new(SOURCES_ROW, Fact::Failure, VerdictEffect::Block).because(&reason);
+    TierReport { findings: vec![finding], ..TierReport::new(tier) }.omitted(Omission::Error, reason)
+}
+
+/// Returns the advice for each tier that has failed, although the policy only warns of its findings. Such a tier has judged
+/// nothing, and has not checked the safety of its runs.
+fn advice_on_warning_tiers(tiers: &[TierReport], policy: &Policy) -> Vec<String> {
+    let failed =
+        tiers.iter().filter(|one| matches!(one.omission(), Some(Omission::Error | Omission::UnusableBase)));
+    let warning = failed.map(|one| one.tier).filter(|tier| policy.only_warns(*tier));
+    warning
+        .map(|tier| format!("The tier {tier} must finish even if it only warns. To go without it, set `effect = \"ignore\"` in [{tier}] of the policy."))
+        .collect()
 }
 
 /// Returns the reason why a tier need not run, or `None` if it must. A cost that blocks does not stop the tiers

@@ -159,7 +159,7 @@ impl<'a> Checkouts<'a> {
             return Ok(self.working_as_head(&built_one).map_or_else(build_commit, Ok)?);
         }
         let working = WorkingBuild::find(&source::workspace(self.store), &self.store.home.join(FOLDER))
-            .map_err(|output| SourceError::Build { name: HEAD.into(), output })?;
+            .map_err(|output| SourceError::of_cargo(HEAD, &output))?;
         Ok(working.build(HEAD, build, self.commits.base.is_none(), &built_one)?)
     }
 
@@ -286,7 +286,7 @@ impl<'a> Checkouts<'a> {
         let name = format!("{side} with debug assertions");
         let build = self.build_of(side);
         let metadata = Metadata::of_build(&tree.folder, &build.arguments)
-            .map_err(|output| SourceError::Build { name: name.clone(), output })?;
+            .map_err(|output| SourceError::of_cargo(&name, &output))?;
         let packages = reach::own_packages(&metadata.graph(), adapter_type);
         if packages.is_empty() {
             return Ok(None);

@@ -60,6 +60,13 @@ pub enum SourceError {
         /// The last lines of cargo's output.
         output: String,
     },
+    /// The machine had no room or no memory for a build, which says nothing about the commit.
+    #[error("{name} can't be built on this machine: {lack}")]
+    Machine {
+        name: String,
+        /// What the machine lacks, with the remedy.
+        lack: &'static str,
+    },
     /// The build did not produce the expected program.
     #[error("{name} built no {}", program.display())]
     NoProgram {
@@ -70,6 +77,16 @@ pub enum SourceError {
     /// A file operation failed.
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: std::io::Error },
+}
+
+impl SourceError {
+    /// Returns the error of a cargo command that has failed with this output.
+    pub(crate) fn of_cargo(name: &str, printed: &str) -> SourceError {
+        match cargo::lack_of_machine(printed) {
+            Some(lack) => SourceError::Machine { name: name.into(), lack },
+            None => SourceError::Build { name: name.into(), output: excerpt(printed) },
+        }
+    }
 }
 
 /// Returns the workspace to judge: the one with the committed baselines, or else the one that cargo finds from the
@@ -311,8 +328,7 @@ pub(crate) fn run_build(
     build.args(["--quiet", "--message-format=json-render-diagnostics"]).args(arguments);
     let made = cargo::built_programs(build, progress)
         .map_err(|source| SourceError::Io { path: "cargo".into(), source })?;
-    let programs =
-        made.map_err(|printed| SourceError::Build { name: name.into(), output: excerpt(&printed) })?;
+    let programs = made.map_err(|printed| SourceError::of_cargo(name, &printed))?;
     // Use the path that cargo reports, which depends on settings such as `build.target`.
     let found = programs.into_iter().find(|path| path.ends_with(program));
     found.ok_or_else(|| SourceError::NoProgram { name: name.into(), program: program.into() })

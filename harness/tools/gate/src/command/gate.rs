@@ -170,7 +170,13 @@ impl Gate {
             Ok(Ended::NotHead(head)) => return Err(head.take_over(&store).into()),
             Err(error) if error.exit_code() == EXIT_USAGE => return Err(error.into()),
             Err(error) => {
-                self.judging.write_files(&error_report(&error, &options, commit));
+                let report = error_report(&error, &options, commit);
+                // On a terminal, the error itself says more.
+                if self.judging.format == OutputFormat::Text {
+                    self.judging.write_files(&report);
+                } else {
+                    self.judging.show(&report, None);
+                }
                 return Err(error.into());
             }
         };

@@ -17,6 +17,21 @@ pub(crate) const BUILD_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
 /// The separator between flags in `CARGO_ENCODED_RUSTFLAGS`.
 const FLAG_SEPARATOR: char = '\x1f';
 
+const NO_ROOM: &str = "the disk is full; make room there, and run the command again";
+const NO_MEMORY: &str =
+    "a compiler or the linker was killed or ran out of memory; set CARGO_BUILD_JOBS lower";
+/// The words with which cargo, the compiler and linkers report a lack of the machine. `ci/gate` has them too.
+const LACKS: [(&str, &str); 7] = [
+    ("No space left on device", NO_ROOM),
+    ("Disk quota exceeded", NO_ROOM),
+    // A linker that maps its output into memory gets this signal from a full disk.
+    ("signal 7 [Bus error]", NO_ROOM),
+    ("signal: 9, SIGKILL", NO_MEMORY),
+    ("signal 9 [Killed]", NO_MEMORY),
+    ("Cannot allocate memory", NO_MEMORY),
+    ("out of memory", NO_MEMORY),
+];
+
 /// Returns the workspace that the current folder belongs to.
 pub(super) fn current_workspace() -> Option<PathBuf> {
     let mut command = environment::command("cargo");
@@ -157,6 +172,16 @@ pub(super) fn built_programs(
         return Ok(Err(printed.unwrap_or_else(|| format!("cargo {}", ended.summary()))));
     }
     Ok(Ok(ended.stdout.split(|&byte| byte == b'\n').filter_map(|line| artifact(line)?.executable).collect()))
+}
+
+/// Returns what the machine lacked for a build that printed this, or `None` if the sources may be at fault. An error with a place in
+/// the sources is theirs, whatever words it quotes.
+pub(super) fn lack_of_machine(printed: &str) -> Option<&'static str> {
+    let mut errors = printed.lines().skip_while(|line| !line.starts_with("error"));
+    if errors.clone().nth(1).is_some_and(|line| line.trim_start().starts_with("--> ")) {
+        return None;
+    }
+    errors.find_map(|line| Some(LACKS.iter().find(|(words, _)| line.contains(words))?.1))
 }
 
 /// Returns the first error that cargo or the compiler printed, with its location or its cause.

@@ -15,7 +15,7 @@ use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 use super::cargo::{configured_command, has_gate_flags, optimised_command};
 use super::environment::configuration_files;
 use super::metadata::Metadata;
-use super::{SourceError, Worktree, excerpt, lock_file, run_build, toolchain};
+use super::{SourceError, Worktree, lock_file, run_build, toolchain};
 use consensus_bench_compare::policy::BuildPolicy;
 
 /// The target directories of the script `ci/gate`, within the gate's folder: for the working tree, and for another commit.
@@ -86,7 +86,7 @@ impl WorkingBuild {
         if missed.is_empty() {
             return Ok(made);
         }
-        let failed = |output: String| SourceError::Build { name: name.into(), output: excerpt(&output) };
+        let failed = |output: String| SourceError::of_cargo(name, &output);
         let mut packages = Metadata::of_build(&self.workspace, &build.arguments).map_err(failed)?.packages;
         packages.retain(|package| {
             package.source.is_none() && missed.iter().any(|file| file.starts_with(package.folder()))

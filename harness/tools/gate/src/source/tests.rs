@@ -367,3 +367,19 @@ fn github_merge_is_distinguished_from_a_manual_merge() {
     assert_eq!(repository.merged_into(&merge("Merge branch 'change'")), None);
     assert_eq!([&left, &change].map(|commit| repository.merged_into(commit)), [None, None]);
 }
+
+#[test]
+fn a_build_without_room_or_memory_is_no_fault_of_the_commit() {
+    let is_of_machine =
+        |printed: &str| matches!(SourceError::of_cargo("head", printed), SourceError::Machine { .. });
+    let linker = "error: linking with `cc` failed: exit status: 1\n  |\n  = note: /usr/bin/ld: ";
+    let rest = "\n".repeat(2 * MAX_ERROR_LINES);
+    assert!(is_of_machine(&format!("{linker}final link failed: No space left on device{rest}")));
+    assert!(is_of_machine(
+        "error: could not compile `a`\n\nCaused by:\n  process didn't exit successfully: `rustc` (signal: 9, SIGKILL: kill)"
+    ));
+    assert!(!is_of_machine(&format!("warning: out of memory\n{linker}undefined reference to `f`")));
+    assert!(!is_of_machine(
+        "error[E0308]: mismatched types\n --> a.rs:1:9\n1 | 1 + \"No space left on device\""
+    ));
+}
