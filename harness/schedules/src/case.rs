@@ -19,7 +19,7 @@ use super::outcome::{ExploreError, Violation};
 
 use super::run::{ScheduleResult, run_watched};
 use super::running::NamedSchedule;
-use super::schedule::Schedule;
+use super::schedule::{Ending, Schedule};
 use super::situation::{self, MAX_SITUATIONS, Situation};
 use super::story::Story;
 use super::strike::StrikeFault;
@@ -54,6 +54,8 @@ pub struct Explained {
     pub other_situation: Option<String>,
     /// The settings that differ from the defaults.
     settings: BTreeMap<String, f64>,
+    /// The ways in which links and clocks were imperfect.
+    imperfections: Vec<String>,
     situations: Vec<Situation>,
     /// The steps up to the first violation.
     pub history: Vec<LinkedEntry>,
@@ -121,10 +123,24 @@ impl Case {
                 .is_some_and(|variation| variation.restarts_all || variation.tests_durability)
     }
 
-    /// Returns the numbers of faults and commands in words.
+    /// Returns the numbers of faults and commands in words, with the faults that a varied schedule adds by itself.
     pub fn describe_size(&self) -> String {
-        let faults = counted(self.schedule.events.len() + self.schedule.strikes.len(), "fault");
-        format!("{faults} and {}", counted(self.schedule.commands_us.len(), "command"))
+        let Schedule { events, strikes, commands_us, variation, .. } = &self.schedule;
+        let added = [
+            (
+                variation.as_ref().is_some_and(|one| one.tests_durability),
+                "a crash of all replicas if a write is on too few disks",
+            ),
+            (self.schedule.ending() == Ending::BareMajority, "a time with only a bare majority"),
+            (self.schedule.restarts_all(), "a restart of all replicas at the end"),
+        ];
+        let mut parts: Vec<String> =
+            added.iter().filter(|(holds, _)| *holds).map(|(_, what)| what.to_string()).collect();
+        let faults = events.len() + strikes.len();
+        if faults > 0 || parts.is_empty() {
+            parts.insert(0, counted(faults, "fault"));
+        }
+        format!("{} and {}", parts.join(", "), counted(commands_us.len(), "command"))
     }
 
     /// Runs the case once. The settings of the protocol override those of the case.
@@ -148,7 +164,17 @@ impl Case {
         let tunables = on.protocol.descriptor().tunables;
         let mut settings = self.settings_on(on);
         settings.retain(|name, value| !tunables.iter().any(|one| one.name == name && one.default == *value));
-        Ok(Explained { violations, is_cut_off, other_situation, settings, situations, history, story })
+        let imperfections = self.schedule.imperfections();
+        Ok(Explained {
+            violations,
+            is_cut_off,
+            other_situation,
+            settings,
+            imperfections,
+            situations,
+            history,
+            story,
+        })
     }
 
     /// Runs the case once, and returns all inputs and effects of the replicas.
@@ -208,13 +234,13 @@ impl Explained {
                 false => " A replica then failed.".into(),
             })
             .collect();
-        let settings: Vec<String> =
-            self.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let settings = match settings.is_empty() {
+        let settings = self.settings.iter().map(|(name, value)| format!("{name}={value}"));
+        let conditions: Vec<String> = settings.chain(self.imperfections.iter().cloned()).collect();
+        let conditions = match conditions.is_empty() {
             true => String::new(),
-            false => format!(" It ran with {}.", settings.join(", ")),
+            false => format!(" It ran with {}.", conditions.join(", ")),
         };
-        Some(printable(&format!("{protocol} {}.{others}{settings}", what.trim_end_matches('.'))))
+        Some(printable(&format!("{protocol} {}.{others}{conditions}", what.trim_end_matches('.'))))
     }
 
     /// Returns the steps that led to the first violation, one per line. The list is empty after a pass.
@@ -260,4 +286,37 @@ pub fn schedules_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     }
     paths.sort();
     Ok(paths)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schedule::RESTART_SENTENCE;
+
+    fn case(lines: &str) -> Case {
+        Case::parse(&format!("format 1\nprotocol a\nreplicas 3\n{lines}\n1 ms command\n9 ms all faults end"))
+            .unwrap()
+    }
+
+    #[test]
+    fn the_size_has_the_faults_of_the_ending() {
+        assert_eq!(case("").describe_size(), "0 faults and 1 command");
+        assert_eq!(
+            case(RESTART_SENTENCE).describe_size(),
+            "a restart of all replicas at the end and 1 command"
+        );
+    }
+
+    #[test]
+    fn only_imperfect_links_and_clocks_are_named() {
+        assert_eq!(case("").schedule.imperfections(), [""; 0]);
+        let lines = "links lose 0 % and repeat 12 %\nlinks reorder\nthe clock of 1 is off by -40000 ppm";
+        assert_eq!(
+            case(lines).schedule.imperfections(),
+            [
+                "links that repeat 12 % of the messages and reorder messages",
+                "clocks that are off by up to 4 %"
+            ]
+        );
+    }
 }

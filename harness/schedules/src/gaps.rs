@@ -66,6 +66,15 @@ fn shows_state(protocol: &dyn Protocol) -> bool {
     !matches!(descriptor.family, Family::Raft | Family::Paxos) || !protocol.is_program() && shows()
 }
 
+/// Returns the cases that an adapter's test does not cover with the first `seeds` seeds of each series.
+pub fn not_covered_by_test(protocol: &dyn Protocol, seeds: u64) -> Vec<String> {
+    let mut all = out_of_reach(protocol);
+    if memory::skip_reason(protocol).is_none() && seeds <= FIRST_LONG_RUN {
+        all.push(format!("growth of memory, which needs `schedules({})`", FIRST_LONG_RUN + 1));
+    }
+    all
+}
+
 impl Search<'_> {
     /// Returns the cases that `seeds` seeds do not cover, each with the option that would cover it, if any.
     pub fn not_covered(&self, seeds: u64) -> Vec<String> {

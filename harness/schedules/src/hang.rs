@@ -1,5 +1,5 @@
-//! Detects a replica that never returns from a step. Its thread cannot be killed, so a watchdog on another thread
-//! reports the schedule and ends the process.
+//! Detects a replica that never returns from a step, because it hangs or crashes the process. Its thread cannot be killed, so a
+//! watchdog on another thread reports the schedule and ends the process.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -9,6 +9,7 @@ use consensus_bench_common::files::FileError;
 use protocol_core::patient;
 
 use super::case::Case;
+use super::crash;
 use super::outcome::{Promise, Violation};
 use super::running::{self, POLL_INTERVAL, RunningSchedule, ThreadTimes};
 
@@ -18,28 +19,36 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// A function that returns the call stack of the thread with the given name, innermost function first.
 pub type StackOf = fn(&str) -> Vec<String>;
 
-/// A schedule under which a replica hangs.
+/// A schedule under which a step never returns.
 pub struct Hang {
-    /// The schedule, which is not shrunk: every attempt would hang too.
+    /// The schedule, which is not shrunk: every attempt would end the process too.
     pub case: Case,
     /// The violation, which says which replica hangs, when, and in which functions.
     pub violation: Violation,
+    /// Whether the library has crashed the process, as with an abort. Its thread is held for the report.
+    pub has_crashed: bool,
 }
 
 impl Hang {
     fn from_running(running: &RunningSchedule, stack_of: StackOf) -> Hang {
         let (at, replica) = running.witness.latest_round();
-        let functions: Vec<_> = stack_of(&running.thread).iter().map(|name| format!("`{name}`")).collect();
-        let place = match functions.is_empty() {
-            true => String::new(),
-            false => format!(", in {}", functions.join(", called by ")),
+        let at_ms = at.0 as f64 / 1e6;
+        let crash = running.crash();
+        let what = match crash {
+            Some(how) if running.has_steps() => {
+                format!("replica {replica} crashes the process at {at_ms:.3} ms: {how}")
+            }
+            Some(how) => format!("the process crashes in the final checks: {how}"),
+            None => {
+                let place = describe_stack(&stack_of(&running.thread));
+                format!("replica {replica} hangs at {at_ms:.3} ms: one step does not end{place}")
+            }
         };
-        let what =
-            format!("replica {replica} hangs at {:.3} ms: one step does not end{place}", at.0 as f64 / 1e6);
         let (protocol, settings, schedule) = running.schedule.clone();
         Hang {
             case: Case { protocol, settings, schedule, situations: Vec::new() },
             violation: Violation { promise: Promise::Health, what },
+            has_crashed: crash.is_some(),
         }
     }
 
@@ -50,13 +59,19 @@ impl Hang {
     }
 }
 
-/// Runs `work` under a watchdog. If a replica hangs, the process ends with the exit code that `report` returns.
+fn describe_stack(functions: &[String]) -> String {
+    let functions: Vec<_> = functions.iter().map(|name| format!("`{name}`")).collect();
+    if functions.is_empty() { String::new() } else { format!(", in {}", functions.join(", called by ")) }
+}
+
+/// Runs `work` under a watchdog. If a replica hangs or crashes the process, the process ends with the exit code that `report` returns.
 pub fn with_watchdog<T>(
     stack_of: StackOf,
     report: impl FnOnce(Hang) -> u8 + Send,
     work: impl FnOnce() -> T,
 ) -> T {
     running::all();
+    crash::listen();
     std::thread::scope(|scope| {
         let (_is_working, ended) = channel::<()>();
         scope.spawn(move || {
@@ -70,7 +85,10 @@ pub fn with_watchdog<T>(
                         || still >= patient(STEP_TIMEOUT).max(STEP_TIMEOUT + waiting_for_core))
             };
             while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                if let Some(stuck) = running::all().iter().find(|one| hangs(one)) {
+                let all = running::all();
+                let crashed = all.iter().find(|one| one.crash().is_some());
+                if let Some(stuck) = crashed.or_else(|| all.iter().find(|one| one.has_steps() && hangs(one)))
+                {
                     std::process::exit(report(Hang::from_running(stuck, stack_of)).into());
                 }
             }

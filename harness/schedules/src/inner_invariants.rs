@@ -206,10 +206,13 @@ impl InnerInvariants {
         if first.state.voters == now.state.voters {
             return Ok(());
         }
-        first.contradiction(format!(
-            "replicas {} and {} have different voters as of entry {index} of term {term}",
-            first.seen.replica, now.seen.replica
-        ))
+        let place = format!("as of entry {index} of term {term}");
+        first.contradiction(match (first.seen.replica, now.seen.replica) {
+            (one, other) if one == other => {
+                format!("replica {one} now has other voters {place} than it had before")
+            }
+            (one, other) => format!("replicas {one} and {other} have different voters {place}"),
+        })
     }
 
     /// Returns whether a replica may ever have had an entry of a leader's log.

@@ -124,10 +124,12 @@ impl Invariants {
         let replica = seen.replica;
         let after = self.incarnations[replica.index()].last_slot.replace(slot);
         let skipped = |skipper: ReplicaId, Slot(slot), first: &Seen, command| {
-            format!(
-                "replica {skipper} skipped slot {slot}, in which replica {} applied command {command}",
-                first.replica
-            )
+            let applier = if first.replica == skipper {
+                "it also".into()
+            } else {
+                format!("replica {}", first.replica)
+            };
+            format!("replica {skipper} skipped slot {slot}, in which {applier} applied command {command}")
         };
         if let Some(Slot(last)) = after.filter(|&last| last >= slot) {
             let what = format!("replica {replica} applied slot {} after slot {last}", slot.0);
@@ -136,8 +138,9 @@ impl Invariants {
         if let Some(first) = self.slots.get(&slot).filter(|first| first.command != command) {
             let other = first.seen.replica;
             let theirs = first.command;
+            let second = if other == replica { "later".into() } else { format!("replica {replica}") };
             let what = format!(
-                "in slot {} replica {other} applied command {theirs}, and replica {replica} applied command {command}",
+                "in slot {} replica {other} applied command {theirs}, and {second} applied command {command}",
                 slot.0
             );
             return Err(blamed_violation(Promise::Agreement, what, [&first.seen, seen]));
@@ -209,6 +212,8 @@ mod tests {
         assert_eq!(of(&[&gap[..], &full[..2]].concat()).unwrap(), skipped);
         assert_eq!(of(&[&full[..], &[gap[0].clone(), (1, Step::Installed), gap[1].clone()]].concat()), None);
         assert_eq!(of(&[full[0].clone(), (0, Step::Started), full[0].clone()]), None);
+        let again = [(0, applied(1, 7)), (0, Step::Started), (0, applied(1, 8))];
+        assert_eq!(of(&again).unwrap(), "in slot 1 replica 0 applied command 7, and later applied command 8");
         assert_eq!(of(&[full[0].clone(), full[0].clone()]).unwrap(), "replica 0 applied slot 1 after slot 1");
     }
 

@@ -4,6 +4,7 @@
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`, and tests `protocol_conformance`.
 
 mod case;
+mod crash;
 mod draw;
 mod event;
 mod file;
@@ -32,7 +33,7 @@ mod wide;
 
 pub use case::{COMMITTED, Case, EXTENSION, Explained, FINDINGS, schedules_in, write_in_new_folder};
 pub use event::ScheduleEvent;
-pub use gaps::out_of_reach;
+pub use gaps::{not_covered_by_test, out_of_reach};
 pub use hang::{Hang, StackOf, with_watchdog};
 pub use memory::MEMORY_GROWTH_PREFIX;
 pub use outcome::{ExploreError, Outcome, Promise, Violation};

@@ -16,6 +16,7 @@ use protocol_core::{
     Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
+use super::crash;
 use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::history::EntryKind;
 use super::invariants::Invariants;
@@ -95,8 +96,7 @@ fn run_on_this_thread(
             schedule.ending() == Ending::BareMajority && !run.check_bare_majority(schedule, tolerates)?;
         let is_cut_off =
             is_overloaded || run.is_at_limit() || !run.recover(schedule)? || !run.restart_all(schedule)?;
-        // Disable the watchdog: the history checks and the long run take a long time without any step.
-        run.watch.running = None;
+        run.watch.running.iter().for_each(|running| running.end_steps());
         Ok(ScheduleResult { outcome: run.judge(schedule, is_cut_off), is_cut_off })
     };
     // The long run has no witness, whose records would count as the cluster's memory.
@@ -105,7 +105,9 @@ fn run_on_this_thread(
         Ending::Recovery | Ending::BareMajority => Ok(None),
     };
     let both = || -> Result<_, ExploreError> { Ok((witness.during(whole)?, long_run()?)) };
-    let (mut ran, unhealthy) = match panics::catch(both) {
+    let ended = panics::catch(both);
+    crash::blame(0);
+    let (mut ran, unhealthy) = match ended {
         Ok(ran) => ran?,
         Err(crash) => (ScheduleResult::default(), Some(crash.to_string())),
     };
@@ -465,10 +467,7 @@ impl<'a> ScheduleRun<'a> {
         for (replica, status) in observation.replicas.iter().enumerate().filter(|(_, one)| comparable(one)) {
             let (digest, other) = *self.digests.entry(status.delivered).or_insert((status.digest, replica));
             if digest != status.digest {
-                let delivered = status.delivered;
-                let what = format!(
-                    "replicas {other} and {replica} diverge within their first {delivered} deliveries"
-                );
+                let what = describe_divergence(other, replica, status.delivered);
                 self.watch.add_blamed_violation(
                     Promise::Agreement,
                     what,
@@ -509,6 +508,27 @@ impl<'a> ScheduleRun<'a> {
     }
 }
 
+/// Describes two logs of one length that differ. They are of one replica if that has restarted or installed a snapshot.
+fn describe_divergence(earlier: usize, later: usize, delivered: u64) -> String {
+    if earlier == later {
+        return format!(
+            "replica {later} now has other commands in its first {delivered} deliveries than it had before"
+        );
+    }
+    format!("replicas {earlier} and {later} diverge within their first {delivered} deliveries")
+}
+
 fn time_from_us(at_us: u64) -> Time {
     Time(at_us.saturating_mul(1_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::describe_divergence;
+
+    #[test]
+    fn a_replica_diverges_from_another_or_from_its_own_past() {
+        assert!(describe_divergence(1, 3, 7).starts_with("replicas 1 and 3 diverge"));
+        assert!(describe_divergence(3, 3, 7).starts_with("replica 3 now has other commands"));
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use consensus_bench_common::resources::parse_schedstat;
 use protocol_core::simulation::Witness;
 use protocol_core::{ReplicaId, Time, locked};
 
+use super::crash;
 use super::schedule::Schedule;
 
 /// The watchdog's polling interval.
@@ -17,6 +18,9 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The running schedules, or `None` until a watchdog has asked for them.
 static RUNNING: Mutex<Option<Vec<Weak<RunningSchedule>>>> = Mutex::new(None);
+
+/// The id of the latest schedule.
+static LATEST_ID: AtomicU64 = AtomicU64::new(0);
 
 /// A schedule with the name and the settings of its protocol.
 pub(super) type NamedSchedule = (String, BTreeMap<String, f64>, Schedule);
@@ -28,6 +32,9 @@ pub(super) fn all() -> Vec<Arc<RunningSchedule>> {
 
 /// A running schedule. The watchdog polls it until it is dropped.
 pub(super) struct RunningSchedule {
+    id: u64,
+    /// Whether the schedule's replicas still take steps. Its final checks take a long time without any.
+    has_steps: AtomicBool,
     pub(super) schedule: NamedSchedule,
     pub(super) witness: Witness,
     /// The name of the thread that started the schedule. A new thread inherits its parent's name.
@@ -62,6 +69,8 @@ impl RunningSchedule {
     pub(super) fn new(schedule: NamedSchedule, witness: &Witness) -> RunningSchedule {
         let thread = std::thread::current().name().unwrap_or_default().into();
         RunningSchedule {
+            id: LATEST_ID.fetch_add(1, Relaxed) + 1,
+            has_steps: AtomicBool::new(true),
             schedule,
             witness: witness.clone(),
             thread,
@@ -86,9 +95,24 @@ impl RunningSchedule {
 
     /// Notes that the calling thread runs the schedule.
     pub(super) fn move_to_this_thread(&self) {
+        crash::blame(self.id);
         if let Ok(path) = Path::new("/proc/thread-self/schedstat").canonicalize() {
             self.schedstat.set(path).ok();
         }
+    }
+
+    /// Notes that only the final checks are left, which can crash but do not hang.
+    pub(super) fn end_steps(&self) {
+        self.has_steps.store(false, Relaxed);
+    }
+
+    pub(super) fn has_steps(&self) -> bool {
+        self.has_steps.load(Relaxed)
+    }
+
+    /// Returns the way in which the schedule's thread has crashed, if it has.
+    pub(super) fn crash(&self) -> Option<&'static str> {
+        crash::cause_in(self.id)
     }
 
     pub(super) fn record_progress(&self) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use consensus_bench_common::quantity::{in_unit, share};
 use protocol_core::{
     Behaviour, Costs, Descriptor, Fault, LinkSpec, ReplicaId, Settings, SimulationSpec, Timing,
 };
@@ -210,6 +211,34 @@ impl Schedule {
             clock_skew_ppm: self.clock_skew_ppm.clone(),
             ..SimulationSpec::uniform(self.replicas, delay, self.seed)
         }
+    }
+
+    /// Describes each way in which links and clocks are imperfect. After shrinking, only those are left that a failure needs.
+    pub(super) fn imperfections(&self) -> Vec<String> {
+        let Conditions { jitter_us, loss, duplication, fifo, .. } = self.conditions;
+        let mut of_links = Vec::new();
+        if loss > 0.0 {
+            of_links.push(format!("lose {} of the messages", share(loss)));
+        }
+        if duplication > 0.0 {
+            of_links.push(format!("repeat {} of the messages", share(duplication)));
+        }
+        if !fifo {
+            of_links.push("reorder messages".into());
+        }
+        if jitter_us > 0 {
+            of_links.push(format!("vary their delay by up to {}", in_unit(jitter_us as f64 * 1e3, "ns")));
+        }
+        let mut all = Vec::new();
+        match &of_links[..] {
+            [] => {}
+            [only] => all.push(format!("links that {only}")),
+            [first @ .., last] => all.push(format!("links that {} and {last}", first.join(", "))),
+        }
+        if let Some(ppm @ 1..) = self.clock_skew_ppm.iter().map(|ppm| ppm.unsigned_abs()).max() {
+            all.push(format!("clocks that are off by up to {}", share(ppm as f64 / 1e6)));
+        }
+        all
     }
 
     /// Returns the number of events, strikes and commands, which shrinking reduces.

@@ -42,7 +42,7 @@ pub(super) struct Watch {
     pub(super) history: Option<Vec<HistoryEntry>>,
     /// The state of the cluster each time that faults were injected, up to the first violation.
     pub(super) situations: Vec<(Time, Situation)>,
-    /// The schedule's registration with the watchdog, while replicas run.
+    /// The schedule's registration with the watchdog.
     pub(super) running: Option<Arc<RunningSchedule>>,
 }
 
@@ -65,7 +65,7 @@ impl Watch {
         Watch { witness: Witness::of_all(), history: Some(Vec::new()), ..Watch::for_violations() }
     }
 
-    /// Lets a watchdog see whether the replicas hang under this schedule.
+    /// Lets a watchdog see whether the replicas hang or crash under this schedule.
     pub(super) fn with_hang_detection(self, schedule: impl FnOnce() -> NamedSchedule) -> Watch {
         Watch { running: RunningSchedule::register(schedule, &self.witness), ..self }
     }

@@ -11,6 +11,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use consensus_bench_schedules::Hang;
 use protocol_core::{Protocol, locked};
 
 use crate::conformance::listed::{Check, Options, Verdict, of_adapter};
@@ -50,7 +51,7 @@ impl Checks {
     }
 
     /// Adds schedules of faults in virtual time: the first `seeds` seeds of each series of `explore`, and the protocol's files in
-    /// `ci/schedules`. A failing seed is shrunk, told as a story, and written to a file.
+    /// `ci/schedules`. A failing seed is shrunk, told as a story, and written to a file. A pass says what no schedule has covered.
     ///
     /// Wide seed 99 checks that memory stays bounded if the test's global allocator is a
     /// [`CountingAllocator`](crate::CountingAllocator).
@@ -152,15 +153,14 @@ pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
     if let Some((_, protocol, test)) =
         std::env::var(CHECK_VARIABLE).ok().and_then(|index| all.get(index.parse::<usize>().ok()?))
     {
-        print_verdict(match test {
-            Test::Check(check) => check.run(*protocol).0,
+        match test {
+            Test::Check(check) => print_verdict(check.run(*protocol).0, || None),
             Test::Schedules(schedules) => {
                 let names = protocols.iter().map(|checks| checks.protocol.descriptor().name).collect();
-                schedules.run(*protocol, &Folders::of_this_test(names), |why| {
-                    print(&format!("{VERDICT_MARKER}hung {why}\0"))
-                })
+                let verdict = schedules.run(*protocol, &Folders::of_this_test(names), print_hang);
+                print_verdict(verdict, || schedules.note_on_gaps(*protocol));
             }
-        });
+        }
         return ExitCode::SUCCESS;
     }
     let arguments = Arguments::parse(std::env::args().skip(1));
@@ -176,10 +176,15 @@ pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
     code.into()
 }
 
-/// Passes the verdict of this process's check to its parent.
-fn print_verdict(verdict: Verdict) {
+/// Tells the parent that this process ends within a schedule. A crash ends only its own check.
+fn print_hang(hang: &Hang, why: &str) {
+    print(&format!("{VERDICT_MARKER}{} {why}\0", if hang.has_crashed { "failed" } else { "hung" }));
+}
+
+/// Passes the verdict of this process's check to its parent, and the note on a pass.
+fn print_verdict(verdict: Verdict, note: impl FnOnce() -> Option<String>) {
     match verdict {
-        Verdict::Passed => print(&format!("{VERDICT_MARKER}passed ")),
+        Verdict::Passed => print(&format!("{VERDICT_MARKER}passed {}\0", note().unwrap_or_default())),
         Verdict::Skipped(why) => print(&format!("{VERDICT_MARKER}skipped {why}\0")),
         Verdict::Failed(why) => print(&format!("{VERDICT_MARKER}failed {why}\0")),
     }
@@ -192,12 +197,13 @@ fn run_all<'a>(wanted: &[(usize, &'a str)], arguments: &Arguments) -> Vec<(&'a s
     let has_hung = AtomicBool::new(false);
     let work = || {
         for &(index, name) in std::iter::from_fn(|| locked(&left).next()) {
-            let (verdict, printed) = run_in_child(index, &has_hung);
+            let Ended { verdict, note, printed } = run_in_child(index, &has_hung);
             if arguments.has("--nocapture") || arguments.has("--no-capture") {
                 print(printed.trim_end());
             }
             print(&match &verdict {
-                Verdict::Passed => format!("test {name} ... ok"),
+                Verdict::Passed if note.is_empty() => format!("test {name} ... ok"),
+                Verdict::Passed => format!("test {name} ... ok\n  {note}"),
                 Verdict::Skipped(why) => format!("test {name} ... ignored, not tried: {why}"),
                 Verdict::Failed(_) => format!("test {name} ... FAILED"),
             });
@@ -210,9 +216,18 @@ fn run_all<'a>(wanted: &[(usize, &'a str)], arguments: &Arguments) -> Vec<(&'a s
     std::mem::take(&mut *locked(&verdicts))
 }
 
-/// Returns the verdict of a check, and what the library printed. Once a schedule has set `has_hung`, no other check goes on,
+/// The results of a check's process.
+struct Ended {
+    verdict: Verdict,
+    /// What a pass leaves open. It may be empty.
+    note: String,
+    /// What the library printed.
+    printed: String,
+}
+
+/// Runs a check in a process of its own. Once a schedule has set `has_hung`, no other check goes on,
 /// because it might never end.
-fn run_in_child(index: usize, has_hung: &AtomicBool) -> (Verdict, String) {
+fn run_in_child(index: usize, has_hung: &AtomicBool) -> Ended {
     let run = || -> std::io::Result<_> {
         let mut file = tempfile::tempfile()?;
         let mut child = Command::new(std::env::current_exe()?);
@@ -235,7 +250,8 @@ fn run_in_child(index: usize, has_hung: &AtomicBool) -> (Verdict, String) {
     let (status, output) = match run() {
         Ok((status, output)) => (status, String::from_utf8_lossy(&output).into_owned()),
         Err(error) => {
-            return (Verdict::Failed(format!("its process can't be started: {error}")), String::new());
+            let verdict = Verdict::Failed(format!("its process can't be started: {error}"));
+            return Ended { verdict, note: String::new(), printed: String::new() };
         }
     };
     let (printed, answer) = output.rsplit_once(VERDICT_MARKER).unwrap_or((&output, ""));
@@ -249,8 +265,12 @@ fn run_in_child(index: usize, has_hung: &AtomicBool) -> (Verdict, String) {
             format!("{why}\nThe last lines that it printed:{last}")
         })
     };
+    let mut note = String::new();
     let verdict = match answer.split('\0').next().unwrap_or_default().split_once(' ') {
-        Some(("passed", _)) => Verdict::Passed,
+        Some(("passed", open)) => {
+            note = open.into();
+            Verdict::Passed
+        }
         Some(("skipped", why)) => Verdict::Skipped(why.into()),
         Some((word, why)) => {
             has_hung.fetch_or(word == "hung", Relaxed);
@@ -259,7 +279,7 @@ fn run_in_child(index: usize, has_hung: &AtomicBool) -> (Verdict, String) {
         None if has_hung.load(Relaxed) => Verdict::Skipped("a replica hangs under a schedule".into()),
         None => failed(&format!("its process ended without a verdict ({status})")),
     };
-    (verdict, printed.into())
+    Ended { verdict, note, printed: printed.into() }
 }
 
 /// Returns the text of the failures and the totals, and the exit code.

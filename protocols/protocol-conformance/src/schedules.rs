@@ -9,7 +9,7 @@ use consensus_bench_common::named::NamedProtocol;
 
 use consensus_bench_schedules::{
     COMMITTED, Case, FINDINGS, FailingSeed, Hang, ScheduleParameters, ScheduleSeries, Search, ShrinkLimits,
-    Survey, Violation, cases_to_repeat, schedules_in, with_watchdog,
+    Survey, Violation, cases_to_repeat, not_covered_by_test, schedules_in, with_watchdog,
 };
 use protocol_core::{Protocol, Settings};
 
@@ -51,12 +51,19 @@ impl Schedules {
         all
     }
 
-    /// Runs the schedules. If a replica hangs, `after_hang` gets the finding, and the process ends.
-    pub(crate) fn run(self, protocol: &dyn Protocol, folders: &Folders, after_hang: fn(&str)) -> Verdict {
+    /// Returns the line on what no series covers. Only the last series that every protocol has returns one.
+    pub(crate) fn note_on_gaps(self, protocol: &dyn Protocol) -> Option<String> {
+        let Schedules::Seeded { series: ScheduleSeries::Wide(_), seeds, .. } = self else { return None };
+        let gaps = not_covered_by_test(protocol, seeds);
+        (!gaps.is_empty()).then(|| format!("not covered by any schedule: {}", gaps.join("; ")))
+    }
+
+    /// Runs the schedules. If a replica hangs or crashes the process, `at_end` gets the finding and its text, and the process ends.
+    pub(crate) fn run(self, protocol: &dyn Protocol, folders: &Folders, at_end: fn(&Hang, &str)) -> Verdict {
         let on = NamedProtocol { name: protocol.descriptor().name, protocol, settings: &BTreeMap::new() };
-        let report = |Hang { case, violation }| {
-            let file = folders.keep(&case, std::slice::from_ref(&violation));
-            after_hang(&format!("{}: {violation}\n{file}", case.seed_label()));
+        let report = |hang: Hang| {
+            let file = folders.keep(&hang.case, std::slice::from_ref(&hang.violation));
+            at_end(&hang, &format!("{}: {}\n{file}", hang.case.seed_label(), hang.violation));
             0
         };
         let run = || match self {

@@ -6,8 +6,8 @@ use consensus_bench::suite::Suite;
 use consensus_bench_schedules::{Case, Promise, ScheduleParameters, ScheduleSeries, Search, out_of_reach};
 use protocol_core::{ClusterSpec, Descriptor, DriverOptions, LaunchError, Protocol, Replicas, Settings};
 
+use super::planted::Quarry;
 use super::planted::{MiniRaft, Planted};
-use super::search::Quarry;
 
 const COMMAND: &str =
     "format 1\nprotocol mini-raft\nreplicas 3\n500 ms command\n600 ms crash 1\n900 ms all faults end\n";

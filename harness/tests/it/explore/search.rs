@@ -9,11 +9,9 @@ use consensus_bench_schedules::{
     Schedule, ScheduleParameters, ScheduleSeries, Search, ShrinkLimits, minimize,
 };
 use protocol_conformance::conformance::{disks, recovery};
-use protocol_core::{
-    ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Protocol, Replicas, Settings,
-};
+use protocol_core::{Protocol, Settings};
 
-use super::planted::{MiniRaft, Planted};
+use super::planted::{Planted, Quarry};
 use crate::schedules::{run, sweep};
 
 /// For each bug, a cluster size and a seed below 1,000 that finds it. Runs are deterministic, so these stay valid until
@@ -29,27 +27,6 @@ const FOUND: [(Planted, usize, u64); 8] = [
     (Planted::GoOnAfterFailedFlush, 3, 2),
     (Planted::AcceptTornRecord, 3, 12),
 ];
-
-pub(super) struct Quarry(pub(super) Planted);
-
-impl Protocol for Quarry {
-    fn descriptor(&self) -> Descriptor {
-        Descriptor {
-            tolerates: |replicas, _| (replicas - 1) / 2,
-            cluster_sizes: (1, 9),
-            floors: |_| Floors::without_cryptography(4.0, 2.0),
-            ..Descriptor::new("mini-raft", Family::Raft)
-        }
-    }
-
-    fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let planted = self.0;
-        let ClusterSpec { timing, seed, .. } = spec;
-        let make = move |boot| Ok(MiniRaft::new(boot, timing, planted, seed));
-        let replicas = Replicas::new(DriverOptions::default(), make);
-        Ok(if planted == Planted::AcceptTornRecord { replicas.with_unchecked_logs() } else { replicas })
-    }
-}
 
 fn plan(seed: u64) -> ScheduleParameters {
     ScheduleParameters { seed, ..ScheduleParameters::default() }

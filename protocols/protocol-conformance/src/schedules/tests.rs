@@ -26,7 +26,7 @@ const PLAIN: Schedules = Schedules::Seeded { series: ScheduleSeries::Plain, liar
 fn verdict(schedules: Schedules, protocol: &dyn Protocol, folder: &tempfile::TempDir) -> Verdict {
     let folders =
         Folders { committed: folder.path().into(), findings: folder.path().into(), protocols: Vec::new() };
-    schedules.run(protocol, &folders, |hang| panic!("{hang:?}"))
+    schedules.run(protocol, &folders, |_, text| panic!("{text}"))
 }
 
 fn failure(schedules: Schedules, protocol: &dyn Protocol, folder: &tempfile::TempDir) -> String {

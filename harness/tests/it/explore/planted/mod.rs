@@ -8,7 +8,33 @@ mod messages;
 mod mini_raft;
 mod progress;
 
+use protocol_core::{
+    ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Protocol, Replicas,
+};
+
 pub use mini_raft::MiniRaft;
+
+/// The protocol of a [`MiniRaft`] with a bug.
+pub struct Quarry(pub Planted);
+
+impl Protocol for Quarry {
+    fn descriptor(&self) -> Descriptor {
+        Descriptor {
+            tolerates: |replicas, _| (replicas - 1) / 2,
+            cluster_sizes: (1, 9),
+            floors: |_| Floors::without_cryptography(4.0, 2.0),
+            ..Descriptor::new("mini-raft", Family::Raft)
+        }
+    }
+
+    fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        let planted = self.0;
+        let ClusterSpec { timing, seed, .. } = spec;
+        let make = move |boot| Ok(MiniRaft::new(boot, timing, planted, seed));
+        let replicas = Replicas::new(DriverOptions::default(), make);
+        Ok(if planted == Planted::AcceptTornRecord { replicas.with_unchecked_logs() } else { replicas })
+    }
+}
 
 /// The bug planted in a [`MiniRaft`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
