@@ -74,6 +74,32 @@ fn a_head_that_does_not_build_gets_its_report_in_the_format_that_was_asked_for()
 }
 
 #[test]
+fn a_proof_of_a_head_that_does_not_build_is_blocked_and_has_its_json() {
+    let repository = Repository::new();
+    std::fs::create_dir(repository.path().join("tests")).unwrap();
+    repository.write(
+        "tests/Cargo.toml",
+        "package = { name = 'protocol-conformance', edition = '2024' }\nlib.path = 'lib.rs'",
+    );
+    repository.write("tests/lib.rs", "");
+    let manifest = "package = { name = 'own', edition = '2024', autotests = false }\nbin = [{ name = 'own', path = 'main.rs' }]\n\
+                    dev-dependencies.protocol-conformance.path = 'tests'\n[workspace]";
+    repository.write("Cargo.toml", manifest);
+    repository.write("ci/policy.toml", "build = { arguments = [], program = 'own' }");
+    for program in ["fn main() {}", "fn main() { broken }"] {
+        repository.write("main.rs", program);
+        repository.commit();
+    }
+    let (code, said) =
+        reported(&repository.run("prove --protocol abd --base HEAD^ --write json=target/proof.json"));
+    assert!(
+        code == Some(1) && said.starts_with("Blocked: the head does not build") && !said.contains("ran abd"),
+        "{said}"
+    );
+    assert!(repository.read("target/proof.json").contains("cannot find value"));
+}
+
+#[test]
 fn the_script_reports_a_head_that_does_not_build_and_does_not_blame_it_for_a_full_disk() {
     let repository = Repository::new();
     let manifest = "package = { name = 'own', edition = '2024' }\nbin = [{ name = 'consensus-bench', path = 'main.rs' }]\n[workspace]";

@@ -69,7 +69,11 @@ fn listing<'a>(report: &Report, tier: &'a TierReport) -> Listing<'a> {
     };
     Listing {
         tier,
-        heads: columns.into_iter().filter_map(|(head, is_shown)| is_shown.then(|| head.into())).collect(),
+        heads: columns
+            .into_iter()
+            .filter(|(_, is_shown)| *is_shown)
+            .map(|(head, _)| head.to_string())
+            .collect(),
         lines: values.into_iter().map(|value| (value, line(value))).collect(),
     }
 }

@@ -36,7 +36,7 @@ use crate::source::{Repository, SourceError};
 use crate::tiers::Gate;
 use consensus_bench_compare::policy::Policy;
 use consensus_bench_compare::verdict::{
-    Finding, Objection, Omission, Report, SOURCES_ROW, Scope, SideDescription, Tier, TierReport,
+    Fact, Finding, Objection, Omission, Report, SOURCES_ROW, Scope, SideDescription, Tier, TierReport,
     VerdictEffect,
 };
 use consensus_bench_data::escape::as_typed;
@@ -182,7 +182,8 @@ pub fn prove(
     }
     proof.report.edits = gate.edits();
     proof.report.tiers = gate.earlier;
-    let mut notes = notes::on_proof(&proof);
+    let is_unbuilt = proof.report.findings().any(|one| one.row == SOURCES_ROW && one.fact == Fact::Failure);
+    let mut notes = if is_unbuilt { Vec::new() } else { notes::on_proof(&proof) };
     notes.extend(proof.report.notes.iter().chain(&gate.sides.notes).cloned());
     proof.report = Report { notes, ..proof.report }.with_own_commands();
     Ok(proof)
