@@ -44,13 +44,18 @@ const outside = () => {
   return beyond;
 };
 
-// The answer is the first table, and the first screen shows it down to its fourth row.
+// No table of a report is cut off by its box.
+const clipped = () => [...document.querySelectorAll("body:has(#filter) .scroll")]
+  .filter((box) => box.checkVisibility() && box.scrollWidth > box.clientWidth + 1)
+  .map((box) => `${box.getAttribute("aria-label")}: cut off by its box`);
+
+// The answer is the first table, and the first screen shows it down to its fourth row, or its first if rows are blocks.
 const lateAnswer = () => {
   const table = document.querySelector("table");
   // The page of a finding begins with its story instead.
   if (document.querySelector(".diagram.story")) return [];
   if (!table?.closest("main > :is(#summary, #differences):first-child")) return ["the first table is not the summary"];
-  const { bottom } = [...table.tBodies[0].rows].slice(0, 4).at(-1).getBoundingClientRect();
+  const { bottom } = [...table.tBodies[0].rows].slice(0, table.closest(".stacked") ? 1 : 4).at(-1).getBoundingClientRect();
   return table.checkVisibility() && bottom <= innerHeight ? [] : ["the summary is not on the first screen"];
 };
 
@@ -132,10 +137,10 @@ async function accessible(page, what) {
 
 async function inEveryLook(page, path) {
   // Rules of accessibility take most of the time: once in each theme and at each width.
-  const looks = [["light", 1280, true], ["dark", 1280, false], ["light", 390, false], ["dark", 390, true]];
+  const looks = [["light", 1200, true], ["dark", 1280, false], ["light", 390, false], ["dark", 390, true]];
   for (const [theme, width, ruled] of looks) {
     await open(page, path, { theme, width });
-    for (const check of [outside, lateAnswer, smallCharts, unclearVerdicts]) {
+    for (const check of [outside, clipped, lateAnswer, smallCharts, unclearVerdicts]) {
       for (const line of await page.evaluate(check)) fault(`${path}, ${theme}, ${width}: ${line}`);
     }
     const wider = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);

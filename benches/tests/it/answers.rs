@@ -11,6 +11,8 @@ use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::shorten::for_test;
 
+use crate::place::Place;
+
 /// Returns a scenario that takes little time, but keeps its faults, topologies and several sizes. Faults run in virtual
 /// time, whose rows have the same tables.
 fn shortened(scenario: &Scenario) -> Scenario {
@@ -94,4 +96,26 @@ fn every_built_in_scenario_prints_each_fault_size_and_setting() {
         assert!(!printed.contains(" not measured"), "{printed}");
     }
     assert!(names.len() > 25 && cases > 100, "{} scenarios, {cases} cases", names.len());
+}
+
+#[test]
+fn the_far_follower_shows_how_long_it_takes_to_catch_up() {
+    let said = Place::new().says("run --scenario virtual_far_follower --protocol raft-rs");
+    let line = said.lines().skip_while(|line| !line.ends_with("caught up")).nth(1);
+    assert!(line.is_some_and(|line| line.ends_with(" s")), "{said}");
+}
+
+#[test]
+fn gossip_shows_its_announcements_and_has_no_log() {
+    let file = "[[scenario]]\nname = 's'\nstorage = 'wal'\nmeasure = { kind = 'exact', topologies = ['wan5'], replicas = [12], \
+                clients = [1], warm_up_commits = 20, commits = 20, recovery = false }";
+    let said = Place::with("s.toml", file).says("run --file s.toml --protocol plumtree");
+    assert!(said.contains("simulated time, no log.") && said.contains("Messages in all add"), "{said}");
+}
+
+#[test]
+fn the_hint_for_more_samples_keeps_protocols_settings_and_flags() {
+    let flags = "--scenario low_load --protocol raft-rs --set heartbeat_ms=20 --replicas 5";
+    let said = Place::new().says(&format!("run {flags} --samples 100"));
+    assert!(said.contains(&format!(" run {flags}`")), "{said}");
 }

@@ -226,7 +226,9 @@ fn a_run_is_saved_compared_and_listed() {
     assert_eq!(first.status.code(), Some(0), "{}", text(&first.stderr));
     let table = text(&first.stdout);
     assert!(
-        table.contains("raft-rs [channel, memory]") && table.contains("openraft [channel, memory]"),
+        table.contains("brief [channel, memory]")
+            && table.contains("\n raft-rs ")
+            && table.contains("\n openraft "),
         "{table}"
     );
     assert!(

@@ -149,6 +149,9 @@ impl ClusterOverrides {
         if is_server && self.network == Some(TransportKind::Channel) {
             return Some("servers talk over sockets, so `--network channel` changes nothing: leave it out");
         }
+        if is_server && self.storage == Some(StorageConfig::Memory) {
+            return Some("servers keep their own files, so `--storage memory` changes nothing: leave it out");
+        }
         if is_server && has_port {
             return Some("servers get free ports, so `--base-port` changes nothing: leave it out");
         }

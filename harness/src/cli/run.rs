@@ -83,7 +83,7 @@ pub(super) struct Run {
     /// Hides progress on standard error
     #[arg(long, short, help_heading = help::OUTPUT)]
     quiet: bool,
-    /// Prints every table at the end, not only a summary of each scenario
+    /// Prints the tables with all their intervals, further columns and notes
     #[arg(long, short, help_heading = help::OUTPUT)]
     verbose: bool,
     /// Output format of the results

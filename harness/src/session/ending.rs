@@ -1,6 +1,5 @@
 //! The output at the end of a run: its tables, its HTML report and the summary.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use consensus_bench_advise::advice::{advise, rank};
@@ -10,7 +9,6 @@ use consensus_bench_data::metric;
 use consensus_bench_data::results::{NO_OP, Outcome};
 use consensus_bench_model::expectation::against;
 use consensus_bench_process::output::say;
-use consensus_bench_report::brief::{Extent, tables_with_new_notes};
 use consensus_bench_report::material::Material;
 use consensus_bench_report::page::{page, page_at};
 use consensus_bench_report::{DEFAULT_FILE, criterion_link, terminal};
@@ -19,7 +17,7 @@ use consensus_bench_run::place::are_servers;
 use consensus_bench_run::subject::single_load_refusal;
 use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_store::{RunFolder, StoreError};
-use consensus_bench_table::{full_tables, ranking_table, read_notes};
+use consensus_bench_table::{Extent, full_tables, ranking_table, read_notes, tables_with_new_notes};
 
 use super::{Report, Session};
 
@@ -34,9 +32,6 @@ impl Session {
                     say!("\n{ranking}");
                 }
                 say!("results: {}", folder.path.display());
-                if self.shows_rows() && !self.is_overview() {
-                    say!("\n{}", tables_with_new_notes(self.rows(), Extent::Whole, &mut BTreeSet::new()));
-                }
             }
             Report::Tables => self.show_new_rows(),
             Report::Json => match serde_json::to_string_pretty(&self.run) {

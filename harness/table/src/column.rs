@@ -1,74 +1,78 @@
-//! Table columns, each with a heading and a function that computes a row's cell. Short and full tables render the same
-//! columns.
+//! The columns of answers, each with a heading and a function that computes its cells.
 
 use consensus_bench_data::metric::{Form, Key};
-use consensus_bench_data::results::{Number, ScenarioResult};
+use consensus_bench_data::results::{Metric, Number, ScenarioResult};
 
-/// A column of a table with a line for each row.
-pub(crate) struct Column {
+/// A column of a table whose lines are rows, or else the `Line`s of rows.
+pub(crate) struct Column<Line = ScenarioResult> {
     /// The heading.
     pub head: String,
-    cell: Box<CellFn>,
+    cell: Box<CellFn<Line>>,
 }
 
-type CellFn = dyn Fn(&ScenarioResult) -> Option<Shown>;
+type CellFn<Line> = dyn Fn(&Line) -> Option<Shown>;
 
 /// The content of a cell.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Shown {
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Shown {
     /// The value, or any other text.
     pub value: String,
     /// The value's interval or range.
-    pub bounds: Option<String>,
+    pub(crate) bounds: Option<String>,
     /// The underlying number, whose symbols the legend must explain.
-    pub number: Option<Number>,
+    pub(crate) number: Option<Number>,
+    /// The name of the quantity that the cell shows, if it shows one.
+    pub(crate) quantity: Option<&'static str>,
 }
 
-impl Column {
-    pub(crate) fn new(
-        head: impl Into<String>,
-        cell: impl Fn(&ScenarioResult) -> Option<Shown> + 'static,
-    ) -> Column {
+impl<Line> Column<Line> {
+    pub(crate) fn new(head: impl Into<String>, cell: impl Fn(&Line) -> Option<Shown> + 'static) -> Self {
         Column { head: head.into(), cell: Box::new(cell) }
     }
 
     /// Creates a column of text.
-    pub(crate) fn text(
-        head: impl Into<String>,
-        text: impl Fn(&ScenarioResult) -> Option<String> + 'static,
-    ) -> Column {
-        Column::new(head, move |row| text(row).map(Shown::text))
+    pub(crate) fn text(head: impl Into<String>, text: impl Fn(&Line) -> Option<String> + 'static) -> Self {
+        Column::new(head, move |line| text(line).map(Shown::text))
     }
 
     /// Creates a column of numbers.
-    pub(crate) fn number(
-        head: impl Into<String>,
-        of: impl Fn(&ScenarioResult) -> Option<Number> + 'static,
-    ) -> Column {
-        Column::new(head, move |row| of(row).map(Shown::from))
+    pub(crate) fn number(head: impl Into<String>, of: impl Fn(&Line) -> Option<Number> + 'static) -> Self {
+        Column::new(head, move |line| of(line).map(Shown::from))
     }
 
+    /// Returns the cell for `line`, or `None` if it has nothing to show.
+    pub fn of(&self, line: &Line) -> Option<Shown> {
+        (self.cell)(line)
+    }
+}
+
+impl Column {
     /// Creates a column for a metric, with the heading that its quantity declares.
     pub(crate) fn metric(key: &Key) -> Column {
+        Column::headed(key.quantity().head, key)
+    }
+
+    /// Creates a column for a metric, with another heading.
+    pub(crate) fn headed(head: impl Into<String>, key: &Key) -> Column {
         let key = key.clone();
-        Column::number(key.quantity().head, move |row| row.number(&key))
-    }
-
-    /// Replaces the heading.
-    pub(crate) fn with_heading(self, head: impl Into<String>) -> Column {
-        Column { head: head.into(), ..self }
-    }
-
-    /// Returns the cell for `row`, or `None` if the row has nothing to show.
-    pub fn of(&self, row: &ScenarioResult) -> Option<Shown> {
-        (self.cell)(row)
+        Column::number(head, move |row: &ScenarioResult| row.number(&key))
     }
 }
 
 impl Shown {
     /// Creates a cell of text.
     pub(crate) fn text(text: impl Into<String>) -> Shown {
-        Shown { value: text.into(), bounds: None, number: None }
+        Shown { value: text.into(), ..Shown::default() }
+    }
+
+    /// Creates a cell with the bare value of a metric.
+    pub(crate) fn metric(metric: &Metric) -> Shown {
+        Shown::text(metric.key.quantity().text(metric.value, &metric.unit)).standing_for(&metric.key)
+    }
+
+    /// Marks the cell as a form of this metric, which then counts as having a column.
+    pub(crate) fn standing_for(self, key: &Key) -> Shown {
+        Shown { quantity: Some(key.quantity().name), ..self }
     }
 
     /// Creates a cell with a value that needs no qualification.
@@ -83,7 +87,7 @@ impl Shown {
     }
 
     /// Joins the value and the bounds with a separator, such as a line break.
-    pub(crate) fn text_with(&self, separator: &str) -> String {
+    pub fn text_with(&self, separator: &str) -> String {
         self.bounds.iter().fold(self.value.clone(), |value, bounds| value + separator + bounds)
     }
 }
@@ -93,6 +97,7 @@ impl From<Number> for Shown {
         // Omit the bounds of a share, to leave room for the times beside it.
         let is_share = number.metric.key.quantity().form == Form::Share;
         let bounds = number.bounds_text().filter(|_| !is_share);
-        Shown { value: number.value_text(), bounds, number: Some(number).filter(|_| !is_share) }
+        let quantity = Some(number.metric.key.quantity().name);
+        Shown { value: number.value_text(), bounds, number: Some(number).filter(|_| !is_share), quantity }
     }
 }

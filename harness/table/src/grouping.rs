@@ -6,8 +6,51 @@ use std::mem::discriminant;
 
 use consensus_bench_data::results::ScenarioResult;
 
-/// The warning for a table whose scenario has the same name as an earlier table's.
-pub const NAME_CLASH_WARNING: &str = "An earlier table has the same scenario name but a different kind of measurement or different events, so don't compare the two";
+use crate::{RowNames, shows_numbers};
+
+/// The rows of one scenario that share a table.
+#[derive(Clone, Debug)]
+pub struct Rows<'a> {
+    /// The scenario's name.
+    pub scenario: &'a str,
+    /// The title for headings: the name, with a number if earlier rows did other work under the same name.
+    pub title: String,
+    /// All rows, including those without numbers.
+    pub all: Vec<&'a ScenarioResult>,
+    pub(crate) names: RowNames<'a>,
+}
+
+impl<'a> Rows<'a> {
+    /// Returns the rows whose numbers may be shown.
+    pub fn shown(&self) -> impl Iterator<Item = &'a ScenarioResult> {
+        self.all.iter().copied().filter(|result| shows_numbers(result))
+    }
+
+    /// Returns a row's name in this scenario: its protocol, and what tells it from that protocol's other rows.
+    pub fn name_of(&self, row: &ScenarioResult) -> String {
+        self.names.of(row)
+    }
+
+    /// Returns whether earlier rows did other work under the same name.
+    pub fn reuses_scenario_name(&self) -> bool {
+        self.title != self.scenario
+    }
+}
+
+/// Groups rows by scenario, in order of first appearance. Rows with the same scenario name but other events form
+/// separate groups.
+pub fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Rows<'a>> {
+    let mut counts = BTreeMap::new();
+    let titled = |all: Vec<&'a ScenarioResult>| {
+        let scenario = all[0].scenario.name.as_str();
+        let title = match *counts.entry(scenario).and_modify(|count| *count += 1).or_insert(1) {
+            1 => scenario.into(),
+            number => format!("{scenario} (plan {number})"),
+        };
+        Rows { scenario, title, names: RowNames::among(all.iter().copied()), all }
+    };
+    by_table(rows).into_iter().map(titled).collect()
+}
 
 /// Returns the names without duplicates, in order of first appearance.
 pub fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
@@ -26,22 +69,18 @@ pub fn share_a_table(a: &ScenarioResult, b: &ScenarioResult) -> bool {
         && (a.scenario.work == b.scenario.work || a.had_same_events(b))
 }
 
-/// Groups rows into tables, in order of first appearance. `also` is an additional condition for two rows to share a
-/// table.
-pub fn by_table<'a>(
-    rows: impl IntoIterator<Item = &'a ScenarioResult>,
-    also: impl Fn(&ScenarioResult, &ScenarioResult) -> bool,
-) -> Vec<Vec<&'a ScenarioResult>> {
+/// Groups rows into tables, in order of first appearance.
+fn by_table<'a>(rows: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Vec<&'a ScenarioResult>> {
     let rows: Vec<&ScenarioResult> = rows.into_iter().collect();
     let mut tables: Vec<Vec<&ScenarioResult>> = Vec::new();
-    for (row, table) in rows.iter().zip(table_numbers(&rows, also)) {
+    for (row, table) in rows.iter().zip(table_numbers(&rows, |_, _| true)) {
         tables.resize(tables.len().max(table + 1), Vec::new());
         tables[table].push(row);
     }
     tables
 }
 
-/// Returns the index of each row's table in the result of [`by_table`].
+/// Returns the index of each row's table. `also` is an additional condition for two rows to share a table.
 pub fn table_numbers(
     rows: &[&ScenarioResult],
     also: impl Fn(&ScenarioResult, &ScenarioResult) -> bool,
@@ -95,7 +134,7 @@ mod tests {
         assert!(!share_a_table(&loss("loss = 0.2"), &loss("loss = 0.6")));
 
         let rows = [usual, later, swapped];
-        assert_eq!(by_table(&rows, |_, _| true).iter().map(Vec::len).collect::<Vec<_>>(), [2, 1]);
-        assert_eq!(full_tables(&rows).matches(NAME_CLASH_WARNING).count(), 1);
+        assert_eq!(by_table(&rows).iter().map(Vec::len).collect::<Vec<_>>(), [2, 1]);
+        assert_eq!(full_tables(&rows).matches("An earlier table has the same scenario name").count(), 1);
     }
 }

@@ -10,7 +10,7 @@ const UNSHARED_LINKS_NOTE: &str = "Links do not share bandwidth, and client traf
                          protocols whose clients send to every replica; `[scenario.deployment]` gives each replica one network card";
 
 /// Describes a row's deployment, and warns if links without a shared network card are unrealistically fast.
-pub fn machines_note(row: &ScenarioResult) -> Option<String> {
+pub(crate) fn machines_note(row: &ScenarioResult) -> Option<String> {
     let has_card = row.scenario.deployment.as_ref().is_some_and(|deployment| deployment.card().is_some());
     let has_limit =
         |name: &&str| topology::resolve(name).is_ok_and(|known| known.bandwidth_bytes_per_s.is_some());

@@ -23,6 +23,8 @@ pub struct Table {
     is_ruled: bool,
     is_compact: bool,
     max_width: Option<u16>,
+    /// The width beyond which columns move to further tables in a terminal.
+    split_width: Option<usize>,
     class: Option<&'static str>,
     label: Option<String>,
 }
@@ -84,6 +86,11 @@ impl Table {
     /// Wraps cells so that the text for a terminal has at most this many columns, also in a file.
     pub fn wrapped_at(self, columns: u16) -> Table {
         Table { max_width: Some(columns), ..self }
+    }
+
+    /// Moves the columns beyond this width to further tables, also in a file. Such a table never loses its intervals.
+    pub(crate) fn split_at(self, columns: usize) -> Table {
+        Table { split_width: Some(columns), ..self }
     }
 
     /// Sets the table's CSS class.

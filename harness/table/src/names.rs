@@ -48,7 +48,7 @@ fn address_of(row: &ScenarioResult) -> usize {
 
 /// Returns a row's name among `all`: its protocol, and what tells it from that protocol's other rows of its scenario, as
 /// in `raft-rs linger_us=8 [tcp]`.
-pub(crate) fn name_among<'a>(all: impl Iterator<Item = &'a ScenarioResult>, row: &ScenarioResult) -> String {
+fn name_among<'a>(all: impl Iterator<Item = &'a ScenarioResult>, row: &ScenarioResult) -> String {
     names_of_namesakes(&with_namesakes(all, row)).swap_remove(0)
 }
 
@@ -84,11 +84,6 @@ fn names_of_namesakes(alike: &[&ScenarioResult]) -> Vec<String> {
 pub fn variants(rows: &[&ScenarioResult]) -> Vec<Vec<String>> {
     let differences = differences(rows);
     (0..rows.len()).map(|index| differences.iter().filter_map(|one| one.of_row(index)).collect()).collect()
-}
-
-/// Returns a row's protocol with what a sweep has varied in it, for tables that have the network in their heading.
-pub(crate) fn name_with_variant(row: &ScenarioResult) -> String {
-    [std::slice::from_ref(&row.protocol), &row.variant].concat().join(" ")
 }
 
 /// Returns the row, followed by the other rows of its protocol and scenario.

@@ -1,95 +1,100 @@
 //! The notes below a scenario's table, which list whatever disturbed, invalidated or changed its rows.
 
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Variant};
 use consensus_bench_data::results::{
-    NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, excludes_power_failures, guarantee_in_words,
-    quorums_in_words, verdict_of,
+    NO_OP, Number, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, excludes_power_failures,
+    guarantee_in_words, quorums_in_words, verdict_of,
 };
 
-use super::quantity::{self, NOTHING};
-use super::timeline::{describe_timeline, timeline_departures};
-use super::{RowNames, legend, missing_numbers, omission_reason, response_notes, shown_rows};
+use crate::faults::faults_not_measured;
+use crate::machines::machines_note;
+use crate::quantity::{self, in_unit};
+use crate::reasons::merge_reasons;
+use crate::timeline::timeline_departures;
+use crate::{RowNames, Rows, missing_numbers};
 
-const CPU_PER_COMMIT_NOTE: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
+const NAME_CLASH_WARNING: &str = "An earlier table has the same scenario name but a different kind of measurement or different events, so don't compare the two";
 
-/// Returns the notes for a table of these rows.
-pub(super) fn notes(rows: &[&ScenarioResult]) -> String {
-    let mut notes = String::new();
-    let mut note = |line: String| notes += &format!("\n{line}");
-    let loads = rows[0].scenario.work.needs_phases() && !rows[0].scenario.phases.is_empty();
-    let shown: Vec<_> = shown_rows(rows).collect();
-    let numbers = shown.iter().flat_map(|row| row.sound_metrics().map(row.classifier()));
-    legend(&numbers.collect::<Vec<_>>()).into_iter().for_each(&mut note);
-    if loads && !shown.is_empty() {
-        note("Times are response times; - means not measured.".into());
-        if shown.iter().any(|row| row.metric(metric::CPU_NS_PER_COMMIT).is_some()) {
-            note(CPU_PER_COMMIT_NOTE.into());
-        }
-        response_notes(&shown).into_iter().for_each(&mut note);
-        let batches: Vec<String> = rows.iter().filter_map(|result| format_batch_sizes(result)).collect();
-        if !batches.is_empty() {
-            note(format!("Commands per proposal, messages per wake-up: {}", batches.join("; ")));
-        }
+/// Returns the notes on the rows of an answer with these numbers, one line each.
+pub(crate) fn row_notes<'a>(
+    rows: &Rows,
+    mut numbers: impl Iterator<Item = &'a Number>,
+    is_detailed: bool,
+) -> Vec<String> {
+    let names: Vec<_> = rows.all.iter().map(|row| rows.name_of(row)).collect();
+    let named = || rows.all.iter().zip(names.iter().map(String::as_str));
+    let named_shown = || named().filter(|(row, _)| crate::shows_numbers(row));
+    // Merging turns the numbers of several rows into a range.
+    let merged = |said: Vec<(_, String)>| match is_detailed {
+        true => said.into_iter().map(|(name, reason)| (vec![name], reason)).collect(),
+        false => merge_reasons(said),
+    };
+    let disturbed =
+        named_shown().flat_map(|(row, name)| row.disturbed.iter().map(move |reason| (name, reason.clone())));
+    let line = |(names, reason): (Vec<&str>, String)| match names.len() {
+        1 => format!("* {} was disturbed: {reason}", names[0]),
+        count if count == rows.shown().count() => format!("* Every row was disturbed: {reason}"),
+        _ => format!("* {} were disturbed: {reason}", names.join(", ")),
+    };
+    let mut notes: Vec<String> = merged(disturbed.collect()).into_iter().map(line).collect();
+    if rows.shown().any(|result| result.outcome == Outcome::Interrupted) {
+        notes.push("† marks an interrupted row: its numbers cover what ran until then".into());
     }
-    if loads || rows.iter().any(|result| !result.faults.is_empty()) {
-        timing_notes(rows).into_iter().for_each(&mut note);
+    let piped = rows.shown().filter(|result| result.metric(metric::THROUGH_PIPE).is_some());
+    notes.extend(piped.map(|result| format!("{}: {OF_PROGRAMS}", result.protocol)));
+    let left_out = rows.shown().filter_map(|row| row.left_out_share()).max_by(f64::total_cmp);
+    let excludes = numbers.any(|number| number.metric.key.variant() == Variant::OutsideStalls);
+    if let Some(share) = left_out.filter(|_| excludes) {
+        notes.push(format!(
+            "Response times exclude requests that were in flight while the machine was stalled: {} at most",
+            quantity::share(share)
+        ));
     }
-    read_notes(&shown).into_iter().for_each(&mut note);
-    crate::machines_note(rows[0]).into_iter().for_each(&mut note);
-    for result in rows {
-        let name = result.row_name();
-        describe_timeline(result).into_iter().chain(timeline_departures(result)).for_each(&mut note);
-        if !result.disturbed.is_empty() {
-            note(format!("* {name}: disturbed: {}", result.disturbed.join("; ")));
+    notes.extend(read_notes(&rows.shown().collect::<Vec<_>>()));
+    notes.extend(rows.shown().next().and_then(machines_note));
+    notes.extend(rows.shown().flat_map(faults_not_measured));
+    notes.extend(rows.all.iter().flat_map(|row| timeline_departures(row)));
+    let held_back = named_shown().filter_map(|(row, name)| Some((name, held_back(row.throttled_share()?))));
+    let said = held_back.chain(named().filter_map(|(row, name)| Some((name, missing_numbers(row)?))));
+    notes.extend(
+        merged(said.collect()).into_iter().map(|(names, reason)| format!("{}: {reason}", names.join(", "))),
+    );
+    notes.extend(rows.reuses_scenario_name().then(|| NAME_CLASH_WARNING.into()));
+    if is_detailed {
+        for (row, name) in named() {
+            notes.extend(row_details(row).into_iter().map(|note| format!("{name}: {note}")));
         }
-        if result.outcome == Outcome::Interrupted {
-            note(format!("~ {name}: interrupted: the numbers cover the part that ran"));
+        if rows.all.iter().any(|row| !row.phases.is_empty() || !row.faults.is_empty()) {
+            notes.extend(timing_notes(&rows.all));
         }
-        if result.metric(metric::THROUGH_PIPE).is_some() {
-            note(format!("{name}: {OF_PROGRAMS}"));
-        }
-        if let Some(fsync) = &result.fsync {
-            let time = |nanos: u64| quantity::in_unit(nanos as f64, "ns");
-            note(format!(
-                "{name}: one append with fdatasync takes {} here, with a p99 of {}",
-                time(fsync.p50_ns),
-                time(fsync.p99_ns)
-            ));
-        }
-        if let Some(share) = result.left_out_share() {
-            note(format!(
-                "{name}: response times exclude {} of the requests, which were in flight while the machine \
-                 was stalled",
-                quantity::share(share)
-            ));
-        }
-        if let Some(share) = result.throttled_share() {
-            note(format!("{name}: {}", held_back(share)));
-        }
-        if let Some(reason) = missing_numbers(result) {
-            note(format!("{name}: {reason}"));
-            result.safety.violations.iter().for_each(|broken| note(format!("  - {broken}")));
-        }
-        let verdict = verdict_of(result);
-        if verdict.broke_promise() || verdict.source().is_some() {
-            note(format!("{name}: {verdict}"));
-        }
-        if verdict.is_documented_loss() && result.outcome != Outcome::Unsafe {
-            note(format!("{name}: its outages and response times count the lost writes as served"));
-        }
-        if let Some(registers) = &result.safety.registers {
-            note(format!("{name}: {}", describe_linearizability(registers)));
-        }
-        if !result.settings.is_empty() {
-            let settings: Vec<String> =
-                result.settings.iter().map(|(name, value)| format!("{name} = {value}")).collect();
-            note(format!("{name}: settings: {}", settings.join(", ")));
-        }
+        notes.extend(quorum_notes(&rows.all));
+        notes.extend(guarantee_notes(&rows.all));
     }
-    for line in quorum_notes(rows) {
-        note(line);
+    notes
+}
+
+/// Returns the details on a row's disk, its machine and its safety check.
+fn row_details(row: &ScenarioResult) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Some(fsync) = &row.fsync {
+        let [p50, p99] = [fsync.p50_ns, fsync.p99_ns].map(|ns| in_unit(ns as f64, "ns"));
+        notes.push(format!("one append with fdatasync takes {p50} here, with a p99 of {p99}"));
     }
-    guarantee_notes(rows).into_iter().for_each(&mut note);
+    if let Some(share) = row.left_out_share() {
+        notes.push(format!(
+            "{} of the requests were in flight while the machine was stalled",
+            quantity::share(share)
+        ));
+    }
+    notes.extend(row.safety.violations.iter().cloned());
+    let verdict = verdict_of(row);
+    if verdict.broke_promise() || verdict.source().is_some() {
+        notes.push(verdict.to_string());
+    }
+    if verdict.is_documented_loss() && row.outcome != Outcome::Unsafe {
+        notes.push("its outages and response times count the lost writes as served".into());
+    }
+    notes.extend(row.safety.registers.iter().map(describe_linearizability));
     notes
 }
 
@@ -98,13 +103,14 @@ pub fn note_on_power_failures(rows: &[&ScenarioResult]) -> Option<String> {
     let weaker = rows.iter().filter(|row| excludes_power_failures(&row.promise));
     let names: std::collections::BTreeSet<_> = weaker.map(|row| row.protocol.as_str()).collect();
     let names: Vec<_> = names.into_iter().collect();
-    (!names.is_empty())
-        .then(|| format!("{}: survives crashes of processes, but not of machines", names.join(", ")))
+    (!names.is_empty()).then(|| {
+        format!("For {}, commits survive crashes of processes, but not of machines", names.join(", "))
+    })
 }
 
 /// Returns notes on the rows' guarantees and on their definitions of a commit, where these differ. Adapters describe a
 /// commit in their own words, so only the guarantee determines whether rows can be ranked together.
-pub(super) fn guarantee_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+fn guarantee_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let promise = |row: &ScenarioResult| {
         (!row.promise.is_empty() && row.protocol != NO_OP).then(|| guarantee_in_words(&row.promise))
     };
@@ -142,13 +148,14 @@ pub fn read_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let groups = group_by_text(rows, percent);
     let is_general =
         groups.len() == 1 && rows.len() > 2 && rows.iter().all(|row| row.read_percent().is_some());
-    let line =
-        |(said, names)| if is_general { format!("In every row, {said}") } else { format!("{names}: {said}") };
+    let line = |(said, names)| {
+        if is_general { format!("In every row, {said}") } else { format!("For {names}, {said}") }
+    };
     groups.into_iter().map(line).collect()
 }
 
 /// Describes the throttling of a run that used up its CPU quota in this share of the quota's periods.
-pub fn held_back(share: f64) -> String {
+fn held_back(share: f64) -> String {
     format!(
         "the CPU quota was used up in {} of its periods; response times include throttling and machine stalls",
         quantity::share(share)
@@ -156,7 +163,7 @@ pub fn held_back(share: f64) -> String {
 }
 
 /// Returns notes on the quorum size of each step. Protocols with the same quorums share a line.
-pub(super) fn quorum_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+fn quorum_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let words = |row: &ScenarioResult| (!row.quorums.is_empty()).then(|| quorums_in_words(&row.quorums));
     let said = group_by_text(rows, words).into_iter();
     said.map(|(words, names)| format!("Quorums of {names}, in replicas: {words}")).collect()
@@ -221,20 +228,79 @@ fn describe_linearizability(found: &RegisterCheck) -> String {
     }
 }
 
-/// Formats a row's commands per proposal and messages per wake-up. A library with its own runtime reports only the
-/// former.
-fn format_batch_sizes(row: &ScenarioResult) -> Option<String> {
-    let shown = |key: &Key| row.metric(key).map(|metric| quantity::count(metric.value));
-    let commands = shown(metric::COMMANDS_PER_PROPOSAL).filter(|_| omission_reason(row).is_none())?;
-    let messages = shown(metric::MESSAGES_PER_WAKE_UP).unwrap_or_else(|| NOTHING.into());
-    Some(format!("{} {commands}, {messages}", row.protocol))
-}
-
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::results::TimingUsed;
+    use consensus_bench_data::results::{ClusterQuorums, Metric, TimingUsed};
 
     use super::*;
+
+    #[test]
+    fn guarantee_note_ignores_how_commits_are_described() {
+        let said = |promises: [&str; 2], commits: [&str; 2]| {
+            let mut rows = crate::samples::rows();
+            for (row, (promise, commit)) in rows.iter_mut().zip(promises.into_iter().zip(commits)) {
+                row.promise = promise.into();
+                row.commit_means = commit.into();
+            }
+            guarantee_notes(&[&rows[0], &rows[1]])
+        };
+        let commits = ["A commit means", "  - raft-rs: at a majority", "  - openraft: at a quorum"];
+        assert_eq!(said(["one order"; 2], ["at a majority", "at a quorum"]), commits);
+        let promises =
+            ["These rows have different guarantees", "  - raft-rs: one order", "  - openraft: stale reads"];
+        assert_eq!(said(["one order", "stale reads"], ["at a majority"; 2]), promises);
+        assert_eq!(said(["one order", ""], ["at a majority"; 2]), [""; 0], "older results have no promise");
+    }
+
+    #[test]
+    fn rows_without_spinning_get_a_note() {
+        let mut rows = crate::samples::rows();
+        let said = |rows: &[ScenarioResult]| crate::numbers::response_notes(&[&rows[0], &rows[1]]).join("\n");
+        let spun = Metric::measured(metric::SPIN_CPU_NS_PER_REQUEST, 9e4, None, 1);
+        rows[0].metrics.push(spun.clone());
+        assert!(said(&rows).contains("For openraft, threads slept"), "{}", said(&rows));
+        rows[1].metrics.push(spun);
+        assert!(!said(&rows).contains("threads slept"), "{}", said(&rows));
+    }
+
+    #[test]
+    fn protocols_of_the_same_quorums_share_a_line() {
+        let quorums = |commit| {
+            let steps = [("commit".to_string(), commit)].into();
+            vec![ClusterQuorums { replicas: 3, steps }]
+        };
+        let said = |rows: &[ScenarioResult]| quorum_notes(&rows.iter().collect::<Vec<_>>());
+        let mut rows = crate::samples::rows();
+        assert_eq!(said(&rows), [""; 0], "older results have none");
+        rows.push(rows[0].clone());
+        rows.iter_mut().for_each(|result| result.quorums = quorums(2));
+        assert_eq!(said(&rows), ["Quorums of raft-rs, openraft, in replicas: of 3: commit 2"]);
+        rows[1].quorums = quorums(3);
+        let apart = [
+            "Quorums of raft-rs, in replicas: of 3: commit 2",
+            "Quorums of openraft, in replicas: of 3: commit 3",
+        ];
+        assert_eq!(said(&rows), apart);
+        assert!(crate::full_tables(&rows).contains(&apart.join("\n")));
+    }
+
+    #[test]
+    fn library_specific_election_timeouts_get_a_note() {
+        let mut rows = crate::samples::rows();
+        assert!(!crate::full_tables(&rows).contains("Failure detection of"));
+        for (key, value) in [(metric::ELECTION_WINDOW_NS_MIN, 201e6), (metric::ELECTION_WINDOW_NS_MAX, 300e6)]
+        {
+            let like = rows[1].metrics[0].clone();
+            rows[1].metrics.push(Metric { key: key.clone(), value, ..like });
+        }
+        let line =
+            "Failure detection of openraft: heartbeats every 50 ms, elections after 201 to 300 ms of silence";
+        assert!(
+            crate::full_tables(&rows).lines().any(|shown| shown == line),
+            "{}",
+            crate::full_tables(&rows)
+        );
+    }
 
     #[test]
     fn a_time_out_has_no_rounding_error() {
@@ -273,7 +339,10 @@ mod tests {
             row
         };
         let said = read_notes(&[&abd, &with(&log, 95.0)]);
-        assert!(said[0].starts_with("abd: 50 % ") && said[1].starts_with("raft-rs: 95 % "), "{said:?}");
+        assert!(
+            said[0].starts_with("For abd, 50 % ") && said[1].starts_with("For raft-rs, 95 % "),
+            "{said:?}"
+        );
         assert!(read_notes(&[&log, &with(&abd, 0.0)]).is_empty());
     }
 

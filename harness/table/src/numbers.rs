@@ -1,4 +1,4 @@
-//! Formats numbers for cells, and the legends that explain their symbols.
+//! The legends that explain the symbols of numbers, and the notes on response times.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, Nu
 use consensus_bench_data::scenario::Work;
 
 use super::quantity::{self, NOTHING};
-use super::{RowNames, Table, is_stress};
+use super::{RowNames, is_stress};
 
 /// The mark after the name of a row whose response times are mostly queueing.
 pub(crate) const QUEUEING_MARK: &str = "§";
@@ -20,7 +20,7 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
 }
 
 /// Returns a sentence for each kind of interval or range that these numbers have.
-pub fn bounds_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
+pub(crate) fn bounds_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
     let mut sentences = BTreeSet::new();
     for number in numbers {
         let Some(bounds) = number.bounds_text() else { continue };
@@ -39,7 +39,7 @@ pub fn bounds_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<S
 }
 
 /// Returns a sentence for each mark on the values of these numbers.
-pub fn values_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
+pub(crate) fn values_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
     let mut sentences = BTreeSet::new();
     for number in numbers {
         sentences.extend(number.reason.map(|reason| match number.kind {
@@ -60,7 +60,7 @@ pub fn values_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<S
 }
 
 /// Returns notes on the response times of these rows, such as which are mostly queueing and what the floor is.
-pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+pub(crate) fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let names = RowNames::among(rows.iter().copied());
     let name = |row| names.of(row);
     let queueing = rows.iter().filter_map(|row| row.queueing().map(|why| format!("{} ({why})", name(row))));
@@ -139,48 +139,10 @@ fn overload_note(row: &ScenarioResult, name: &str) -> Option<String> {
     Some(format!("{name} can't sustain {offered}: {outcome}{}", cause().unwrap_or_default()))
 }
 
-/// Renders a ruled table of numbers with their bounds below them. A table that is too wide is split into two halves,
-/// each with the names of the rows.
-pub(super) fn render_wide_table(heads: &[&str], rows: &[Vec<String>]) -> String {
-    const MAX_WIDTH: usize = 120;
-    let part = |columns: std::ops::Range<usize>| {
-        let heads = [&heads[..1], &heads[columns.clone()]].concat();
-        let rows = rows.iter().map(|row| [&row[..1], &row[columns.clone()]].concat());
-        Table::new(&heads).ruled(true).with_rows(rows).terminal()
-    };
-    let whole = part(1..heads.len());
-    let half = heads.len() / 2 + 1;
-    match whole.lines().all(|line| line.chars().count() <= MAX_WIDTH) {
-        true => whole,
-        false => format!("{}\n{}", part(1..half), part(half..heads.len())),
-    }
-}
-
-/// Formats a number with its bounds on a second line.
-pub(super) fn format_with_bounds(number: Option<Number>) -> String {
-    number.map_or_else(|| NOTHING.into(), |number| number.text_with("\n"))
-}
-
-/// Formats a number without its bounds.
-pub(super) fn format_value(number: Option<Number>) -> String {
-    number.map_or_else(|| NOTHING.into(), |number| number.value_text())
-}
-
 /// Returns a metric of one of a row's faults, or `None` if the fault was not measured.
 pub(super) fn fault_number(row: &ScenarioResult, fault: &FaultResult, key: &Key) -> Option<Number> {
     let in_row = row.number(key.at(Part::Episode(fault.fault.clone())));
     in_row.or_else(|| fault.number(key)).filter(|_| fault.not_measured.is_none())
-}
-
-/// Appends the number of cycles that had a value to the text of a median, unless all cycles had one.
-pub(super) fn with_cycle_count(text: String, number: &Number, fault: &FaultResult) -> String {
-    let reached = number.metric.n as usize;
-    let all = fault.cycles.len();
-    if reached == all || number.kind == NumberKind::Absent {
-        text
-    } else {
-        format!("{text} ({reached}/{all})")
-    }
 }
 
 #[cfg(test)]

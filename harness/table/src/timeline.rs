@@ -29,7 +29,7 @@ pub(crate) fn describe_timeline(row: &ScenarioResult) -> Vec<String> {
 
 /// Returns a line for each event that did not run as planned in some cycle. The line describes the event's worst cycle,
 /// and is left out if the description of the timeline has it.
-pub fn timeline_departures(row: &ScenarioResult) -> Vec<String> {
+pub(crate) fn timeline_departures(row: &ScenarioResult) -> Vec<String> {
     let cycles = row.record.cycles_of(TIMELINE);
     let mut strikes: Vec<_> = cycles
         .iter()

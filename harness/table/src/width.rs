@@ -35,8 +35,7 @@ pub fn labelled(label: &str, text: &str) -> String {
 }
 
 fn wrap_with_indents(text: &str, first: &str, later: &str, columns: usize) -> Vec<String> {
-    let columns = TERMINAL_WIDTH.get().map_or(columns, |&terminal| columns.min(terminal.into()));
-    let options = Options::new(columns)
+    let options = Options::new(within_terminal(columns))
         .initial_indent(first)
         .subsequent_indent(later)
         .word_splitter(WordSplitter::NoHyphenation)
@@ -45,8 +44,16 @@ fn wrap_with_indents(text: &str, first: &str, later: &str, columns: usize) -> Ve
 }
 
 /// Returns the table whole if it fits the terminal, and otherwise in parts to be printed below each other.
-pub(super) fn fit_to_terminal(table: &Table) -> Vec<Table> {
-    TERMINAL_WIDTH.get().map_or_else(|| vec![table.clone()], |&columns| narrow_table(table, columns.into()))
+pub(super) fn fit_to_terminal(table: &Table, split_width: Option<usize>) -> Vec<Table> {
+    match (split_width, TERMINAL_WIDTH.get()) {
+        (Some(columns), _) => split_table(table, within_terminal(columns)),
+        (None, Some(&columns)) => narrow_table(table, columns.into()),
+        (None, None) => vec![table.clone()],
+    }
+}
+
+fn within_terminal(columns: usize) -> usize {
+    TERMINAL_WIDTH.get().map_or(columns, |&terminal| columns.min(terminal.into()))
 }
 
 /// Narrows a table in steps: it first drops the confidence intervals, which the HTML report also has, then wraps

@@ -104,7 +104,7 @@ fn page_passes_browser_check_and_broken_page_fails() {
     let muted = good.replace("--muted: #565d66", "--muted: #cccccc");
     let beyond = muted.replacen("class=\"m\" href=\"#m0\" x=\"", "class=\"m\" href=\"#m0\" x=\"9", 40);
     let spoiled = beyond.replacen("\"use strict\";", "\"use strict\"; console.error(\"planted\");", 1);
-    let styles = "<style>#summary { margin-top: 900px } svg.chart { width: 100px }</style></head>";
+    let styles = "<style>#summary { margin-top: 900px } svg.chart { width: 100px } .matrix { min-width: 3000px }</style></head>";
     let reported =
         String::from_utf8_lossy(&check(&spoiled.replacen("</head>", styles, 1)).stdout).into_owned();
     for fault in [
@@ -113,6 +113,7 @@ fn page_passes_browser_check_and_broken_page_fails() {
         "planted",
         "not on the first screen",
         "smaller than its caption",
+        "cut off by its box",
     ] {
         assert!(reported.contains(fault), "{fault} was not found: {reported}");
     }

@@ -92,6 +92,7 @@ fn failed_fault_keeps_numbers_of_other_faults() {
         result.faults.iter().map(|fault| (fault.not_measured.is_none(), !fault.metrics.is_empty()));
     assert_eq!(measured.collect::<Vec<_>>(), [(true, true), (false, false), (true, true)]);
     let table = consensus_bench_table::full_tables(&[result]);
-    let row = |name: &str| table.lines().find(|line| line.trim_start().starts_with(name)).unwrap();
-    assert!(row("slow_follower").contains(" ms ") && !row("crash_follower").contains(" ms "), "{table}");
+    let has_times =
+        |name: &str| table.lines().any(|line| line.starts_with(name) && line.matches(" ms").count() > 1);
+    assert!(has_times(" slow follower") && !has_times(" crash follower"), "{table}");
 }

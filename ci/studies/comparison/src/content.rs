@@ -67,7 +67,7 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
     vec![
         Heading("How to read the numbers"),
         Markdown(include_str!("../legend.md")),
-        Folded("Dates, commits and machines", provenance_table(receipts)),
+        Folded("Dates, commits and machines".into(), provenance_table(receipts)),
     ]
 }
 
@@ -134,7 +134,7 @@ fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
         Block::Table(on_disk::table(&groups, measured.cores)),
         List(conclusions::cautions(&groups[1..])),
         Method(paragraphs.collect()),
-        Folded("Acknowledged writes after the faults", tables::verdicts(&of_faults)),
+        Folded("Acknowledged writes after the faults".into(), tables::verdicts(&of_faults)),
     ])
 }
 
@@ -165,7 +165,7 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
             "no-op does one round trip and one fsync per command, so it shows what the benchmark, its sockets and its log \
              take. Threads sleep between requests, so most CPU time goes into waking up.",
         ]),
-        Folded("Medians and CPU time", tables::latency(&rows)),
+        Folded("Medians and CPU time".into(), tables::latency(&rows)),
     ])
 }
 
@@ -261,18 +261,16 @@ fn messages(measured: &Measured) -> Option<Vec<Block>> {
              to its followers separately, or needs two round trips for a write. raft-rs announces commits so by default \
              (+no_skip_bcast_commit), but not with the settings of TiKV.",
         ),
-        Folded("Commits and reads in the smallest cluster", tables::messages(&measured.rows("cost"))),
+        Folded("Commits and reads in the smallest cluster".into(), tables::messages(&measured.rows("cost"))),
     ])
 }
 
 fn members(measured: &Measured) -> Option<Vec<Block>> {
-    let (table, legend) = tables::sheet(measured, "members")?;
     let set_up = "Three members on a local network, in virtual time under 1,000 requests/s.";
-    Some(vec![Text(format!("{set_up} {legend}")), Folded("All changes", table)])
+    Some([Text(set_up.into())].into_iter().chain(tables::answer(measured, "members")?).collect())
 }
 
 fn groups(measured: &Measured) -> Option<Vec<Block>> {
-    let (table, legend) = tables::sheet(measured, "groups")?;
     let set_up = "Groups of three replicas in one process, with a heartbeat every second.";
-    Some(vec![Text(format!("{set_up} {legend}")), Folded("All sizes", table)])
+    Some([Text(set_up.into())].into_iter().chain(tables::answer(measured, "groups")?).collect())
 }

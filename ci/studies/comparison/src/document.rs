@@ -18,7 +18,7 @@ pub enum Block {
     List(Vec<(&'static str, String)>),
     Table(Table),
     /// A long table, collapsed under its title.
-    Folded(&'static str, Table),
+    Folded(String, Table),
     /// Paragraphs on the method and its limits, collapsed.
     Method(Vec<String>),
     /// A chart, with the name of its file.

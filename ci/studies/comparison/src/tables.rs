@@ -7,9 +7,9 @@ use consensus_bench_data::results::{
 };
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_report::charts::chart::ChartPoint;
-use consensus_bench_table::{Table, election_time_out};
-use consensus_bench_table::{filled, sheet_for_topic};
+use consensus_bench_table::{Answer, Extent, Table, by_scenario, election_time_out};
 
+use crate::document::Block;
 use crate::measured::{Measured, withheld};
 use crate::versions::with_version;
 
@@ -110,17 +110,19 @@ pub fn verdicts(rows: &[&ScenarioResult]) -> Table {
     Table::new(&["systems", "acknowledged", "lost", "verdict"]).with_rows(groups.map(line))
 }
 
-/// Returns the table and the legend of a part with a built-in series, as reports show them.
-pub fn sheet(measured: &Measured, part: &str) -> Option<(Table, String)> {
-    let rows = measured.rows(part);
-    let sheet = sheet_for_topic(rows.first()?.topic())?;
-    let (heads, lines) = filled(sheet, &rows);
-    let published = |cell: String| if cell.contains(FOLLOWS_MARK) { FOLLOWS_MARK.into() } else { cell };
-    let lines = lines.into_iter().map(|line| {
-        let names = [line.name.replace('_', " "), rows[line.row].protocol.clone()];
-        names.into_iter().chain(line.cells.into_iter().map(published)).collect::<Vec<_>>()
-    });
-    Some((Table::new(&heads).with_rows(lines), sheet.legend.replace('\n', " ")))
+/// Returns the tables of a part's detailed answer, folded under their captions and followed by their findings.
+pub fn answer(measured: &Measured, part: &str) -> Option<Vec<Block>> {
+    let rows = by_scenario(measured.rows(part)).into_iter().next()?;
+    let mut blocks = Vec::new();
+    for grid in Answer::of(&rows, Extent::Detailed).grids {
+        let table = grid.table(|shown| match shown.value.contains(FOLLOWS_MARK) {
+            true => FOLLOWS_MARK.into(),
+            false => shown.text_with("\n").into(),
+        });
+        blocks.push(Block::Folded(grid.caption, table));
+        blocks.extend(grid.findings.into_iter().map(Block::Text));
+    }
+    Some(blocks)
 }
 
 /// Returns the cells with one client, from the smallest cluster to the largest.

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use consensus_bench_data::scenario::{
-    Deployment, Event, ExactPlan, Scenario, Sweep, Target, TransportKind, Work,
+    Deployment, Event, ExactPlan, Scenario, StorageConfig, Sweep, Target, TransportKind, Work,
 };
 use consensus_bench_data::topology;
 use protocol_core::{Descriptor, Order, Timing};
 
+use crate::place::is_server;
 use crate::suite::Registration;
 
 /// The p99 latency target for gossip. Gossip spreads an update in rounds, so the target for a commit does not apply.
@@ -42,6 +43,11 @@ pub(super) fn fitted(scenario: &Scenario, one: &Registration) -> Scenario {
     // Processes cannot communicate through in-memory channels.
     if scenario.placement.place.is_some() && !scenario.work.is_virtual() {
         scenario.network.kind = TransportKind::Tcp;
+    }
+    // Servers use their own sockets and folders, whatever the scenario says.
+    if is_server(&*one.protocol) && !scenario.work.is_virtual() {
+        scenario.network.kind = TransportKind::Tcp;
+        scenario.storage = StorageConfig::Wal;
     }
     scenario
 }

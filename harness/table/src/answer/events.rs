@@ -2,30 +2,36 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::{FaultResult, NumberKind, ScenarioResult};
 use consensus_bench_data::scenario::{Clock, Episode, EventKind, EventLoad, FaultKind, TIMELINE};
+use consensus_bench_data::summary::ON_TIME_DELAY_MS;
 use consensus_bench_stats::median;
 
+use super::command::run_command;
 use super::grid::{Case, Grid, Heading};
-use super::{Answer, NamedRows, run_command};
+use super::{Answer, NamedRows, description_or};
 use crate::column::Shown;
-use crate::disks::DiskSights;
-use crate::faults::{counts_time, format_timeouts, safety_summary};
-use crate::layout::description_or;
+use crate::disks::{self, describe_replica, format_cycle_share};
+use crate::faults::{
+    counts_time, describe_beyond_tolerance, describe_violation, format_timeouts, safety_summary, shares_note,
+};
 use crate::leaderless::leaderless_note;
 use crate::notes::{election_time_out, group_by_text};
 use crate::numbers::fault_number;
 use crate::quantity::{self, counted, in_unit};
 use crate::timeline::describe_timeline;
 
-type EventCell = fn(&ScenarioResult, &FaultResult) -> Option<Shown>;
+/// The heading of a quantity, and the function that returns its cell.
+type EventColumn = (Heading, Box<dyn Fn(&ScenarioResult, &FaultResult) -> Option<Shown>>);
+
+const TIMES_LEGEND: &str = "Times count from the start of a fault, or from its end if it exceeds the tolerance. (1/3) marks a time that was reached in 1 of 3 cycles.";
 
 pub(super) fn answer(first: &ScenarioResult, load: &EventLoad, named: &NamedRows) -> Answer {
     let episodes = first.scenario.episodes();
     let are_faults = episodes.iter().all(|episode| episode.procedures().next().is_none());
     let noun = if are_faults { "fault" } else { "event" };
-    let (headings, cells): (Vec<_>, Vec<_>) = columns(noun).into_iter().unzip();
+    let (headings, cells): (Vec<_>, Vec<_>) = columns(noun, named).into_iter().unzip();
     let mut cases = Vec::new();
     for name in crate::fault_names(&named.shown) {
         let label = episodes.iter().find(|episode| episode.name == name).map(describe_episode);
@@ -41,14 +47,12 @@ pub(super) fn answer(first: &ScenarioResult, load: &EventLoad, named: &NamedRows
         }
     }
     let mut grids = Grid::side_by_side(named, &[noun], &headings, &cases);
-    if let Some(grid) = grids.first_mut() {
-        grid.findings.splice(
-            ..0,
-            describe_sizes(named)
-                .into_iter()
-                .chain(describe_losses(named, noun))
-                .chain(describe_service(named)),
-        );
+    let findings = [describe_sizes(named), describe_losses(named, noun), describe_service(named)].concat();
+    let mut notes = Vec::new();
+    match grids.first_mut() {
+        Some(grid) => drop(grid.findings.splice(..0, findings)),
+        None if named.all.iter().any(|row| row.commands_lost().is_some()) => notes = findings,
+        None => {}
     }
     let rates = named
         .all
@@ -61,46 +65,126 @@ pub(super) fn answer(first: &ScenarioResult, load: &EventLoad, named: &NamedRows
         }
         _ => format!("{} under {rate}", counted(episodes.len(), noun)),
     };
-    let notes = [repetitions_note(load, &episodes), tolerance_note(named), samples_note(first, named)];
-    let timelines = named.shown.iter().flat_map(|row| describe_timeline(row));
-    let notes = notes.into_iter().flatten().chain(timer_notes(named, &episodes)).chain(timelines).collect();
+    notes.extend(
+        [repetitions_note(load, &episodes), tolerance_note(named), samples_note(named)].into_iter().flatten(),
+    );
+    notes.extend(timer_notes(named, &episodes));
+    notes.extend(named.shown.iter().flat_map(|row| describe_timeline(row)));
+    notes.extend(named.details(detailed_notes(named)));
     Answer { about, grids, notes }
 }
 
 /// Returns all quantities that an event may have, the most important first.
-fn columns(noun: &str) -> Vec<(Heading, EventCell)> {
-    let column = |short, long: &str, cell: EventCell| (Heading::new(short, long), cell);
-    vec![
-        column("done after", "time until the change is done", |row, fault| {
-            number(row, fault, metric::CHANGED_NS)
+fn columns(noun: &str, named: &NamedRows) -> Vec<EventColumn> {
+    let faults = || named.shown.iter().flat_map(|row| &row.faults);
+    let has = |key| named.is_detailed() || faults().any(|fault| fault.metric(key).is_some());
+    let mut columns = vec![
+        number("done after", "time until the change is done", metric::CHANGED_NS),
+        number("outage", "outage, the longest time without a commit", metric::UNAVAILABILITY_NS),
+    ];
+    if has(metric::UNAVAILABILITY_NS_P90) {
+        columns.push(number("p90", "p90 of the outages", metric::UNAVAILABILITY_NS_P90));
+        columns.push(number("longest", "longest outage", &metric::UNAVAILABILITY_NS.with(Variant::Highest)));
+    }
+    columns.push(number("p99", &format!("p99 during the {noun}"), metric::RESPONSE_NS_P99_DURING));
+    columns.push(column("rate", &format!("commits per second during the {noun}"), rate_during));
+    columns.push(column("the replica", "what the replica with that disk did", |_, fault| {
+        describe_replica(fault).map(Shown::text)
+    }));
+    if has(metric::STOPPED_SHARE) {
+        columns.push(column("new leader", "time until another replica leads", new_leader));
+    }
+    columns.push(number("snapshots", "bytes of snapshots sent", metric::SNAPSHOT_BYTES_SENT));
+    columns.push(number("messages", "messages for the change alone", metric::MESSAGES_PER_CHANGE));
+    // A timeline has one line, and so has room for what the absence of a replica costs.
+    if named.is_detailed() || faults().any(|fault| fault.fault == TIMELINE) {
+        columns.push(time(
+            "caught up",
+            "time from the end until every replica has caught up",
+            metric::CAUGHT_UP_NS,
+        ));
+        columns.push(number("wasted", "bytes sent to replicas that were down", metric::BYTES_TO_DOWN));
+    }
+    let served = if counts_time(&named.shown) {
+        "share of the time with commits"
+    } else {
+        "requests served within the time-out"
+    };
+    columns.extend(named.details([
+        number("shortest", "shortest outage", &metric::UNAVAILABILITY_NS.with(Variant::Lowest)),
+        number("served", served, metric::AVAILABILITY_RATIO),
+        number("on time", &format!("requests at most {ON_TIME_DELAY_MS} ms late"), metric::ON_TIME_RATIO),
+        number("failed", "failed requests", metric::FAILED_REQUESTS),
+        time("first commit", "time until the first commit", metric::FIRST_COMMIT_NS),
+        time("recovered", "time until 95 % of the rate", metric::RECOVERED_NS),
+        time("drained", "time to drain the backlog", metric::BACKLOG_DRAIN_NS),
+        time("restart", "time to restart from the log", metric::RESTART_NS),
+        time("p99 before", &format!("p99 before the {noun}"), metric::RESPONSE_NS_P99_BEFORE),
+        column("serves reads", "whether that replica still served reads at the end", |_, fault| {
+            Some(Shown::text(format_cycle_share(fault.metric(metric::READS_ANSWERED_SHARE)?, "yes", "no")))
         }),
-        column("outage", "outage, the longest time without a commit", |row, fault| {
-            number(row, fault, metric::UNAVAILABILITY_NS)
-        }),
-        column("p99", &format!("p99 during the {noun}"), |row, fault| {
-            number(row, fault, metric::RESPONSE_NS_P99_DURING)
-        }),
-        column("rate", &format!("commits per second during the {noun}"), rate_during),
-        column("the replica", "what the replica with that disk did", |row, fault| {
-            fault.metric(metric::STOPPED_SHARE).map(|_| Shown::text(DiskSights::in_row(row, fault).replica))
-        }),
-        column("new leader", "time until another replica leads", |row, fault| {
-            fault.metric(metric::STOPPED_SHARE)?;
-            let time = number(row, fault, metric::NEW_LEADER_NS);
-            let time = time.filter(|_| fault.metric(metric::LEADER_ROTATES_SHARE).is_none());
-            time.or_else(|| DiskSights::in_row(row, fault).another_leads.map(Shown::text))
-        }),
-        column("snapshots", "bytes of snapshots sent", |row, fault| {
-            number(row, fault, metric::SNAPSHOT_BYTES_SENT)
-        }),
-        column("messages", "messages for the change alone", |row, fault| {
-            number(row, fault, metric::MESSAGES_PER_CHANGE)
-        }),
-    ]
+        number("held", "fsyncs held", metric::FLUSHES_HELD),
+        number("errors", "fsyncs failed", metric::FLUSHES_FAILED),
+        number("least time", "floor of the time until the change is done", metric::CHANGED_NS_FLOOR),
+        number("fewest", "Raft's floor of the messages for the change", metric::MESSAGES_PER_CHANGE_FLOOR),
+        number("CPU time", "the leader's CPU time", metric::LEADER_CPU_NS),
+    ]));
+    columns
 }
 
-fn number(row: &ScenarioResult, fault: &FaultResult, key: &Key) -> Option<Shown> {
-    fault_number(row, fault, key).map(Shown::from)
+fn column(
+    short: &str,
+    long: &str,
+    cell: impl Fn(&ScenarioResult, &FaultResult) -> Option<Shown> + 'static,
+) -> EventColumn {
+    (Heading::new(short, long), Box::new(cell))
+}
+
+fn number(short: &str, long: &str, key: &Key) -> EventColumn {
+    let key = key.clone();
+    column(short, long, move |row, fault| fault_number(row, fault, &key).map(Shown::from))
+}
+
+fn time(short: &str, long: &str, key: &'static Key) -> EventColumn {
+    column(short, long, move |row, fault| time_with_count(row, fault, key))
+}
+
+/// Shows the median of a time that only some cycles may have reached, with their number unless all did.
+fn time_with_count(row: &ScenarioResult, fault: &FaultResult, key: &Key) -> Option<Shown> {
+    let number = fault_number(row, fault, key)?;
+    let reached = number.metric.n as usize;
+    let is_partial = reached < fault.cycles.len() && number.kind != NumberKind::Absent;
+    let mut shown = Shown::from(number);
+    if is_partial {
+        shown.value += &format!(" ({reached}/{})", fault.cycles.len());
+    }
+    Some(shown)
+}
+
+fn new_leader(row: &ScenarioResult, fault: &FaultResult) -> Option<Shown> {
+    if fault.metric(metric::LEADER_ROTATES_SHARE).is_some() {
+        return Some(Shown::text("rotates"));
+    }
+    time_with_count(row, fault, metric::NEW_LEADER_NS).or_else(|| {
+        Some(Shown::text(format_cycle_share(fault.metric(metric::REPLACED_SHARE)?, "yes", "never")))
+    })
+}
+
+/// Returns the definitions of the detailed columns, and what became of each fault that was unsafe or not tolerated.
+fn detailed_notes(named: &NamedRows) -> Vec<String> {
+    let mut notes = vec![TIMES_LEGEND.into()];
+    notes.extend(shares_note(&named.shown));
+    if named.shown.iter().flat_map(|row| &row.faults).any(|fault| describe_replica(fault).is_some()) {
+        notes.push(disks::LEGEND.into());
+    }
+    for row in named.all {
+        for fault in &row.faults {
+            let losses = describe_violation(fault).filter(|_| fault.lost + fault.applied_twice > 0);
+            let outcomes = losses.into_iter().chain(describe_beyond_tolerance(row, fault));
+            notes.extend(outcomes.map(|outcome| format!("{}, {}: {outcome}", fault.fault, named.name(row))));
+        }
+    }
+    notes
 }
 
 /// Returns the median rate of the commands that were both due and acknowledged during a fault. A procedure is too short
@@ -149,7 +233,7 @@ fn describe_sizes(named: &NamedRows) -> Vec<String> {
 fn describe_losses(named: &NamedRows, noun: &str) -> Vec<String> {
     let struck: Vec<_> =
         named.all.iter().filter(|row| row.faults.iter().any(|fault| !fault.cycles.is_empty())).collect();
-    if struck.iter().any(|row| row.commands_lost() != Some(0)) {
+    if named.is_detailed() || struck.iter().any(|row| row.commands_lost() != Some(0)) {
         return struck.iter().map(|row| safety_summary(row) + ".").collect();
     }
     let cycles = struck.iter().flat_map(|row| &row.faults).map(|fault| fault.cycles.len()).sum();
@@ -223,7 +307,7 @@ fn tolerance_note(named: &NamedRows) -> Option<String> {
 }
 
 /// Says how to get a p99 that has too few samples.
-fn samples_note(first: &ScenarioResult, named: &NamedRows) -> Option<String> {
+fn samples_note(named: &NamedRows) -> Option<String> {
     let lacks = |row: &ScenarioResult| {
         let mut numbers =
             row.faults.iter().filter_map(|fault| fault_number(row, fault, metric::RESPONSE_NS_P99_DURING));
@@ -232,7 +316,7 @@ fn samples_note(first: &ScenarioResult, named: &NamedRows) -> Option<String> {
     named.names(lacks)?;
     Some(format!(
         "A p99 needs 1500 requests in all cycles: raise `--cycles` or `--rate` of {}.",
-        run_command(first)
+        run_command(named, &[])
     ))
 }
 

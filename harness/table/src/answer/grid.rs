@@ -13,7 +13,7 @@ use crate::quantity::{self, NOTHING};
 use crate::{Cell, Table, distinct};
 
 /// The mark before a value whose interval is not shown, although its ends differ by a factor of two or more.
-pub const WIDE_MARK: &str = "≈";
+pub(super) const WIDE_MARK: &str = "≈";
 /// The width that the tables of an answer are laid out for.
 pub(super) const WIDTH: usize = 80;
 /// The number of spaces between two columns.
@@ -64,10 +64,28 @@ impl Heading {
 impl Grid {
     /// Returns a table with a line for each row.
     pub(super) fn of_rows(caption: &str, named: &NamedRows, columns: &[Column]) -> Grid {
+        Grid::of_lines(caption, named, &[], columns, named.shown.iter().map(|&row| (row, Vec::new(), row)))
+    }
+
+    /// Returns a table with several lines of each row, each named by its texts. Lines without any value are left out,
+    /// unless they are whole rows.
+    pub(super) fn of_lines<'a, Item: 'a>(
+        caption: &str,
+        named: &NamedRows,
+        key_heads: &[&str],
+        columns: &[Column<Item>],
+        lines: impl IntoIterator<Item = (&'a ScenarioResult, Vec<String>, &'a Item)>,
+    ) -> Grid {
         let heads: Vec<_> = columns.iter().map(|column| column.head.as_str()).collect();
-        let case =
-            |&row| Case { row, keys: Vec::new(), cells: columns.iter().map(|one| one.of(row)).collect() };
-        Grid::listed(caption, named, &[], &heads, named.shown.iter().map(case))
+        let cases = lines
+            .into_iter()
+            .map(|(row, keys, line)| Case {
+                row,
+                keys,
+                cells: columns.iter().map(|one| one.of(line)).collect(),
+            })
+            .filter(|case| case.keys.is_empty() || case.cells.iter().any(Option::is_some));
+        Grid::listed(caption, named, key_heads, &heads, cases)
     }
 
     /// Returns a table with a line for each case. Columns without any value are left out.
@@ -197,20 +215,15 @@ impl Grid {
         grids
     }
 
-    /// Replaces the sentence above the table.
-    pub(super) fn with_caption(self, caption: String) -> Grid {
-        Grid { caption, ..self }
-    }
-
     /// Adds sentences below the table.
     pub(super) fn with_findings(mut self, findings: impl IntoIterator<Item = String>) -> Grid {
         self.findings.extend(findings);
         self
     }
 
-    /// Returns whether the table has no line.
+    /// Returns whether the table has no value.
     pub(super) fn is_empty(&self) -> bool {
-        self.lines.is_empty()
+        self.lines.is_empty() || self.heads.is_empty() && self.findings.is_empty()
     }
 
     /// Returns the number of lines below the headings.
@@ -219,26 +232,31 @@ impl Grid {
     }
 
     /// Returns the numbers in the table.
-    pub fn numbers(&self) -> impl Iterator<Item = &Number> {
-        self.lines.iter().flat_map(|line| &line.cells).flatten().filter_map(|shown| shown.number.as_ref())
+    pub(super) fn numbers(&self) -> impl Iterator<Item = &Number> {
+        self.cells().filter_map(|shown| shown.number.as_ref())
+    }
+
+    pub(super) fn cells(&self) -> impl Iterator<Item = &Shown> {
+        self.lines.iter().flat_map(|line| &line.cells).flatten()
     }
 
     /// Returns whether the table is at most `columns` wide with the intervals of its numbers.
-    pub fn fits_with_bounds(&self, columns: usize) -> bool {
+    pub(super) fn fits_with_bounds(&self, columns: usize) -> bool {
         self.width(true) <= columns
     }
 
     /// Returns the table for a terminal, with or without the intervals of its numbers.
-    pub fn for_terminal(&self, with_bounds: bool) -> Table {
+    pub(super) fn for_terminal(&self, with_bounds: bool) -> Table {
         self.table(|shown| text_in_terminal(shown, with_bounds).into()).compact()
     }
 
-    /// Returns the table for a page, where each interval stands below its value.
-    pub fn for_page(&self) -> Table {
+    /// Returns the table with each interval below its value.
+    pub fn with_bounds_below(&self) -> Table {
         self.table(|shown| shown.text_with("\n").into())
     }
 
-    fn table(&self, cell: impl Fn(&Shown) -> Cell) -> Table {
+    /// Returns the table whose values are formatted by `cell`.
+    pub fn table(&self, cell: impl Fn(&Shown) -> Cell) -> Table {
         let heads: Vec<_> = self.key_heads.iter().chain(&self.heads).map(String::as_str).collect();
         let mut table = Table::new(&heads);
         for line in &self.lines {

@@ -1,19 +1,19 @@
 //! The answers of phases of load: the response times under a constant load, and the course of a stress test.
 
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::{
-    FEWEST_BEYOND, FOLLOWS_MARK, NO_OP, NumberKind, PhaseResult, ScenarioResult,
+    FEWEST_BEYOND, FOLLOWS_MARK, NO_OP, Number, NumberKind, PhaseResult, ScenarioResult,
 };
 use consensus_bench_data::scenario::PhaseKind;
-use consensus_bench_run::measure::outlasted_stress;
+use consensus_bench_run::measure::{outlasted_stress, overloaded_ns};
 use protocol_core::Operation;
 
+use super::command::run_command;
+use super::conditions::keeps_no_log;
 use super::grid::{Case, Grid};
-use super::{Answer, NamedRows, run_command};
+use super::{Answer, Extent, NamedRows, description_or};
 use crate::column::{Column, Shown};
-use crate::is_stress;
-use crate::layout::{description_or, offered_rate_column, offered_rates};
-use crate::quantity;
+use crate::{is_stress, offered_rates, quantity};
 
 /// The percentiles above the median that tables show, with their quantiles.
 pub(super) const PERCENTILES: [(&Key, f64); 6] = [
@@ -28,17 +28,50 @@ pub(super) const PERCENTILES: [(&Key, f64); 6] = [
 const UP_TO_P99: usize = 4;
 /// A suggested run takes this multiple of the samples that it needs, because stalls of the machine exclude some.
 const SAMPLE_MARGIN: f64 = 4.0 / 3.0;
+const PER_COMMIT_LEGEND: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core. CPU time and allocations exclude the load generator.";
 
 pub(super) fn load(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let mut answer = if is_stress(first) { stress(first, named) } else { constant(first, named) };
-    if first.scenario.phases.iter().filter(|phase| phase.kind != PhaseKind::WarmUp).count() > 1 {
-        answer.grids.push(phases(named));
+    let count = first.scenario.phases.iter().filter(|phase| phase.kind != PhaseKind::WarmUp).count();
+    if count > 1 && named.extent != Extent::Short {
+        answer.grids.insert(1, phases(named));
     }
     answer
 }
 
 fn stress(first: &ScenarioResult, named: &NamedRows) -> Answer {
-    let mut answer = Answer::of_layout(named);
+    let columns = [
+        Column::text("steady load", offered_rate),
+        Column::new("steady p99", |row: &ScenarioResult| {
+            row.number(metric::RESPONSE_NS_P99).map(without_interval)
+        }),
+        Column::number("breaking point", ScenarioResult::breaking_point),
+        Column::text("overloaded", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
+        Column::number("time to recover", |row: &ScenarioResult| {
+            row.recovery_time().filter(|_| !outlasted_stress(row))
+        }),
+        Column::text("final p99", last_p99),
+    ];
+    let mut intervals = named.shown.iter().flat_map(|row| &row.phases).flat_map(|phase| &phase.intervals);
+    let mut notes = Vec::new();
+    if intervals.any(|one| one.failed > 0) {
+        let most = quantity::count(first.scenario.max_in_flight as f64);
+        notes.push(format!(
+            "Requests beyond {most} in flight are dropped unsent; the time to recover is then a lower bound"
+        ));
+    }
+    let mut grid = Grid::of_rows("", named, &columns);
+    if named.extent != Extent::Short {
+        grid.findings = stress_findings(first, named);
+    }
+    Answer {
+        about: "a steady load, a ramp beyond the breaking point, and the steady load again".into(),
+        grids: [grid].into_iter().chain(measured_phase_details(named)).collect(),
+        notes,
+    }
+}
+
+fn stress_findings(first: &ScenarioResult, named: &NamedRows) -> Vec<String> {
     let recovery = named.names(|row| !outlasted_stress(row)).map_or("", |_| {
         " The overload went on for the time beside it. The time to recover counts from then until p99 is within 10 % of \
          its steady value, or stays within the target."
@@ -56,44 +89,120 @@ fn stress(first: &ScenarioResult, named: &NamedRows) -> Answer {
         )
     });
     let samples = samples_note(first, named, &PERCENTILES[UP_TO_P99 - 1..UP_TO_P99]);
-    if let Some(grid) = answer.grids.first_mut() {
-        grid.findings.extend(remedies.chain([definitions]).chain(samples));
-    }
-    answer
+    remedies.chain([definitions]).chain(samples).collect()
 }
 
-/// Returns the response times of the measured phase. If the samples are too few for p99, the highest percentile that
-/// they allow stands beside it.
+/// Shows a number without its confidence interval, for which the table has no room. The details have it.
+fn without_interval(mut number: Number) -> Shown {
+    // The table has a column for the success.
+    let value = Number { success: None, ..number.clone() }.short_text();
+    number.metric.lower = None;
+    number.metric.upper = None;
+    Shown { value, ..number.into() }
+}
+
+/// Returns the median p99 of the last intervals of the recovery phase. An overload may have raised the p99 permanently.
+fn last_p99(row: &ScenarioResult) -> Option<String> {
+    let recovery = row.phases.iter().find(|phase| phase.phase == PhaseKind::Recovery)?;
+    let last = recovery.intervals.iter().rev().take(5).filter(|interval| interval.succeeded > 0);
+    let mut times: Vec<_> = last.map(|interval| interval.p99_ns).collect();
+    times.sort_unstable();
+    Some(quantity::in_unit(*times.get(times.len() / 2)? as f64, "ns"))
+}
+
 pub(super) fn constant(first: &ScenarioResult, named: &NamedRows) -> Answer {
-    let is_split = asks_for_reads(named);
-    let times = if is_split {
-        vec![
-            metric::READ_RESPONSE_NS_P50,
-            metric::READ_RESPONSE_NS_P99,
-            metric::WRITE_RESPONSE_NS_P50,
-            metric::WRITE_RESPONSE_NS_P99,
-        ]
-    } else {
-        let mut lower = PERCENTILES[..UP_TO_P99].iter().rev().map(|(key, _)| *key);
-        let highest = lower.find(|key| !lacks(named, key)).filter(|key| *key != metric::RESPONSE_NS_P99);
-        [Some(metric::RESPONSE_NS_P50), highest, Some(metric::RESPONSE_NS_P99)]
-            .into_iter()
-            .flatten()
-            .collect()
-    };
-    let columns: Vec<_> = [offered_rate_column()]
-        .into_iter()
-        .chain(times.into_iter().chain([metric::SUCCESS_RATIO]).map(Column::metric))
-        .chain((!is_split).then(cpu_column))
-        .collect();
     let samples = samples_note(first, named, &PERCENTILES[UP_TO_P99 - 1..UP_TO_P99]);
-    let about = if is_split {
+    let about = if asks_for_reads(named) {
         "response times of reads and of writes".into()
     } else {
         description_or(first, "response times")
     };
-    let grids = vec![Grid::of_rows("", named, &columns).with_findings(samples)];
-    Answer { about, grids, notes: Vec::new() }
+    let times = response_times("", named).with_findings(samples);
+    Answer {
+        about,
+        grids: [times].into_iter().chain(named.details([per_commit(named)])).collect(),
+        notes: Vec::new(),
+    }
+}
+
+/// Returns the response times of the measured phase. If the samples are too few for p99, the highest percentile that
+/// they allow stands beside it.
+pub(super) fn response_times(caption: &str, named: &NamedRows) -> Grid {
+    let is_split = asks_for_reads(named);
+    let mut keys = Vec::new();
+    if is_split {
+        keys.extend([
+            metric::READ_RESPONSE_NS_P50,
+            metric::READ_RESPONSE_NS_P99,
+            metric::WRITE_RESPONSE_NS_P50,
+            metric::WRITE_RESPONSE_NS_P99,
+        ]);
+    }
+    if named.is_detailed() {
+        keys.extend([metric::RESPONSE_NS_P50].into_iter().chain(PERCENTILES.map(|(key, _)| key)));
+        keys.push(metric::THROUGHPUT_PER_S);
+    } else if !is_split {
+        let mut lower = PERCENTILES[..UP_TO_P99].iter().rev().map(|(key, _)| *key);
+        let highest = lower.find(|key| !lacks(named, key)).filter(|key| *key != metric::RESPONSE_NS_P99);
+        keys.extend(
+            [Some(metric::RESPONSE_NS_P50), highest, Some(metric::RESPONSE_NS_P99)].into_iter().flatten(),
+        );
+    }
+    let columns: Vec<_> = [offered_rate_column()]
+        .into_iter()
+        .chain(keys.into_iter().chain([metric::SUCCESS_RATIO]).map(Column::metric))
+        .chain((!is_split).then(cpu_column))
+        .collect();
+    Grid::of_rows(caption, named, &columns)
+}
+
+/// Returns the detailed tables of the measured phase, for an answer whose own tables are about something else.
+pub(super) fn measured_phase_details(named: &NamedRows) -> Vec<Grid> {
+    named.details([response_times("Response times in the measured phase", named), per_commit(named)])
+}
+
+/// Returns the costs of a commit in the measured phase.
+pub(super) fn per_commit(named: &NamedRows) -> Grid {
+    let mut columns = vec![
+        Column::headed("CPU time", metric::CPU_NS_PER_COMMIT),
+        Column::headed("messages", metric::MESSAGES_PER_COMMIT),
+    ];
+    columns.extend(
+        named.details([Column::headed("÷ floor", &metric::MESSAGES_PER_COMMIT.with(Variant::OverFloor))]),
+    );
+    if named.is_detailed() || named.shown.iter().any(|row| keeps_no_log(row)) {
+        columns.push(Column::headed("control\nmessages", metric::CONTROL_MESSAGES_PER_COMMIT));
+    }
+    columns.extend([
+        Column::headed("sent", metric::BYTES_PER_COMMIT),
+        Column::headed("allocations", metric::ALLOCATIONS_PER_COMMIT),
+        storage_column(named, "fsyncs", metric::SYNCS_PER_COMMIT),
+    ]);
+    columns.extend(named.details([
+        storage_column(named, "logged", metric::LOG_BYTES_PER_COMMIT),
+        Column::headed("allocated", metric::ALLOCATED_BYTES_PER_COMMIT),
+        Column::headed("commands/\nproposal", metric::COMMANDS_PER_PROPOSAL),
+        Column::headed("messages/\nwake-up", metric::MESSAGES_PER_WAKE_UP),
+    ]));
+    Grid::of_rows("For each commit at this rate, wake-ups included", named, &columns)
+        .with_findings(named.details([PER_COMMIT_LEGEND.into()]))
+}
+
+/// Returns a column that is empty for a row without a log on disk. The details also have what such a row asked for.
+pub(super) fn storage_column(named: &NamedRows, head: &str, key: &'static Key) -> Column {
+    let is_detailed = named.is_detailed();
+    Column::number(head, move |row: &ScenarioResult| {
+        row.number(key).filter(|_| is_detailed || row.fsync.is_some())
+    })
+}
+
+/// Returns the column with the offered rates of the measured phases, which may differ between protocols.
+pub(super) fn offered_rate_column() -> Column {
+    Column::new("offered", |row| Some(Shown::text(offered_rate(row)?).standing_for(metric::THROUGHPUT_PER_S)))
+}
+
+fn offered_rate(row: &ScenarioResult) -> Option<String> {
+    offered_rates(row.measured_intervals())
 }
 
 /// Returns whether the run set a share of reads, and has their response times. Registers read under any load, while the
@@ -110,14 +219,15 @@ pub(super) fn asks_for_reads(named: &NamedRows) -> bool {
 /// Returns the column with the CPU usage at a constant load. Below saturation most CPU time is spent on wake-ups, so it
 /// is not the cost of a commit.
 pub(super) fn cpu_column() -> Column {
-    Column::text("CPU, of\na core", |row| {
+    Column::new("CPU, of\na core", |row: &ScenarioResult| {
         let cpu = row.number(metric::CPU_NS_PER_COMMIT).filter(|cpu| cpu.kind.is_value())?;
         let share = quantity::share(cpu.metric.value * row.metric(metric::THROUGHPUT_PER_S)?.value / 1e9);
-        Some(if cpu.follows.is_empty() { share } else { format!("{share} {FOLLOWS_MARK}") })
+        let text = if cpu.follows.is_empty() { share } else { format!("{share} {FOLLOWS_MARK}") };
+        Some(Shown::text(text).standing_for(metric::CPU_NS_PER_COMMIT))
     })
 }
 
-/// Returns a line for each phase after the warm-up.
+/// Returns a line for each phase. The warm-up is a detail.
 fn phases(named: &NamedRows) -> Grid {
     let case = |row, phase: &PhaseResult| {
         let plain = |key: &Key| phase.metrics.iter().find(|metric| metric.key == key);
@@ -126,6 +236,7 @@ fn phases(named: &NamedRows) -> Grid {
             Some(Shown::from(ScenarioResult::number_with_success(row, phase.headline(key)?, success)))
         };
         let cells = vec![
+            named.is_detailed().then(|| Shown::in_unit(phase.duration_s * 1e9, "ns")),
             offered_rates(&phase.intervals).map(Shown::text),
             plain(metric::THROUGHPUT_PER_S).map(|rate| Shown::in_unit(rate.value, "1/s")),
             time(metric::RESPONSE_NS_P50),
@@ -135,9 +246,18 @@ fn phases(named: &NamedRows) -> Grid {
         Case { row, keys: vec![phase.phase.name().replace('_', "-")], cells }
     };
     let cases = named.shown.iter().flat_map(|&row| {
-        row.phases.iter().filter(|phase| phase.phase != PhaseKind::WarmUp).map(move |phase| case(row, phase))
+        row.phases
+            .iter()
+            .filter(|phase| phase.phase != PhaseKind::WarmUp || named.is_detailed())
+            .map(move |phase| case(row, phase))
     });
-    Grid::listed("Each phase", named, &["phase"], &["offered", "committed", "p50", "p99", "success"], cases)
+    Grid::listed(
+        "Each phase",
+        named,
+        &["phase"],
+        &["length", "offered", "committed", "p50", "p99", "success"],
+        cases,
+    )
 }
 
 /// Describes a row's latency target, as in `p99 ≤ 100 ms with 95 % success`.
@@ -174,6 +294,6 @@ pub(super) fn samples_note(
     Some(format!(
         "{}: add `--samples {samples}` ({seconds} s for each protocol){faster} to {}.",
         needs.join(", and "),
-        run_command(first)
+        run_command(named, &["--samples"])
     ))
 }

@@ -1,10 +1,13 @@
-//! The answer to a scenario's question: the tables that a bench target or a run prints, and that its page begins with.
+//! The answer to a scenario's question: the tables that the overview, a run, `--verbose` and the page show.
 //!
 //! Tables grow downwards. Whatever a run varies, such as a fault, a size or a load, is a line, so nothing has to be
 //! dropped to fit a width.
 
+mod command;
 mod conditions;
 mod counts;
+mod differences;
+mod digests;
 mod events;
 mod grid;
 mod latency;
@@ -12,16 +15,32 @@ mod loads;
 mod rates;
 mod resources;
 mod sizes;
+#[cfg(test)]
+mod tests;
+mod text;
+mod work;
 
 use consensus_bench_data::results::{Number, Outcome, ScenarioResult};
 use consensus_bench_data::scenario::Work;
-use consensus_bench_process::output::{own_file_flag, with_own_command};
 
 pub use conditions::describe_conditions;
-pub use grid::{Grid, WIDE_MARK};
+pub use grid::Grid;
+pub use text::{full_tables, tables_with_new_notes};
 
-use crate::layout::{Layout, is_rising};
-use crate::{QUEUEING_MARK, RowNames, shown_rows};
+use crate::notes::row_notes;
+use crate::numbers::{QUEUEING_MARK, response_notes};
+use crate::{RowNames, Rows, is_rising};
+
+/// The amount of an answer that is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// One line for each row where the kind of work allows that, so that the overview fits one screen.
+    Short,
+    /// The tables and columns that answer the scenario's question.
+    Whole,
+    /// Those with all intervals, and all further columns, tables and notes.
+    Detailed,
+}
 
 /// The tables of the rows that [share a table](crate::share_a_table).
 #[derive(Default)]
@@ -30,45 +49,54 @@ pub struct Answer {
     pub about: String,
     /// The tables, the most important first.
     pub grids: Vec<Grid>,
-    /// Notes on the columns, one sentence or more each.
+    /// Notes on the columns and the rows, one sentence or more each.
     pub notes: Vec<String>,
 }
 
 impl Answer {
-    /// Returns the whole answer of these rows.
-    pub fn of(rows: &[&ScenarioResult]) -> Answer {
-        let Some(first) = rows.first() else { return Answer::default() };
-        let named = &NamedRows::of(rows);
+    /// Returns the answer of these rows.
+    pub fn of(rows: &Rows, extent: Extent) -> Answer {
+        let Some(first) = rows.all.first() else { return Answer::default() };
+        let named = &NamedRows { all: &rows.all, shown: rows.shown().collect(), names: &rows.names, extent };
         let mut answer = match &first.scenario.work {
             Work::Load if is_rising(first) => rates::ramp(first, named),
             Work::Load => loads::load(first, named),
             Work::Latency => latency::answer(first, named),
             Work::Resources => resources::answer(first, named),
             Work::Throughput(_) => rates::search(first, named),
-            Work::Scalability(_) => sizes::sweep(named),
+            Work::Scalability(sweep) => sizes::sweep(sweep, named),
             Work::Groups { .. } => sizes::groups(first, named),
             Work::Exact(plan) => counts::answer(first, plan, named),
             Work::Events { load, .. } => events::answer(first, load, named),
-            Work::LongLife(_) | Work::FixedWork(_) | Work::Path => Answer::of_layout(named),
+            Work::LongLife(_) => work::long_life(first, named),
+            Work::FixedWork(span) => work::fixed(first, *span, named),
+            Work::Path => work::workload(first, named),
         };
         answer.grids.retain(|grid| !grid.is_empty());
+        if extent != Extent::Short {
+            let differences = differences::largest(named, &answer.grids);
+            answer.notes.splice(..0, differences);
+        }
+        if named.is_detailed() || shows_measured_phase(named.all) {
+            answer.notes.extend(response_notes(&named.shown));
+        }
+        answer.notes.extend(row_notes(
+            rows,
+            answer.grids.iter().flat_map(Grid::numbers),
+            named.is_detailed(),
+        ));
         answer
     }
 
-    /// Returns one line for each row where the kind of work has such a form, and otherwise the whole answer. The overview
-    /// prints this, because it has to fit one screen.
-    pub fn short(rows: &[&ScenarioResult]) -> Answer {
-        if Layout::of(rows).short.is_empty() {
-            Answer::of(rows)
-        } else {
-            Answer::of_layout(&NamedRows::of(rows))
-        }
-    }
-
-    fn of_layout(named: &NamedRows) -> Answer {
-        let Layout { about, short, notes, .. } = Layout::of(named.all);
-        let grids = [Grid::of_rows("", named, &short)].into_iter().filter(|grid| !grid.is_empty()).collect();
-        Answer { about, grids, notes }
+    /// Returns the heading, which names the network and the storage if all rows have the same.
+    pub fn heading(&self, rows: &Rows) -> String {
+        let places: Vec<_> = rows
+            .all
+            .iter()
+            .map(|row| format!(" [{}, {}]", row.network_name(), row.scenario.storage.name()))
+            .collect();
+        let place = places.first().filter(|first| places.iter().all(|place| place == *first));
+        format!("{}{}: {}", rows.title, place.map_or("", String::as_str), self.about)
     }
 
     /// Returns the numbers in all tables, whose symbols a legend has to explain.
@@ -79,7 +107,7 @@ impl Answer {
 
 /// Returns whether the answer shows the response times of the measured phase, to which the notes on response times
 /// refer.
-pub fn shows_measured_phase(rows: &[&ScenarioResult]) -> bool {
+fn shows_measured_phase(rows: &[&ScenarioResult]) -> bool {
     rows.iter().all(|row| row.throughput.is_none() && !is_rising(row))
 }
 
@@ -88,12 +116,18 @@ struct NamedRows<'a> {
     all: &'a [&'a ScenarioResult],
     /// The rows whose numbers may be shown.
     shown: Vec<&'a ScenarioResult>,
-    names: RowNames<'a>,
+    names: &'a RowNames<'a>,
+    extent: Extent,
 }
 
-impl<'a> NamedRows<'a> {
-    fn of(all: &'a [&'a ScenarioResult]) -> NamedRows<'a> {
-        NamedRows { all, shown: shown_rows(all).collect(), names: RowNames::among(all.iter().copied()) }
+impl NamedRows<'_> {
+    fn is_detailed(&self) -> bool {
+        self.extent == Extent::Detailed
+    }
+
+    /// Returns these columns, tables or sentences if the answer is detailed, and otherwise none of them.
+    fn details<T>(&self, details: impl IntoIterator<Item = T>) -> Vec<T> {
+        if self.is_detailed() { details.into_iter().collect() } else { Vec::new() }
     }
 
     /// Returns a row's name for a sentence.
@@ -125,11 +159,7 @@ impl<'a> NamedRows<'a> {
     }
 }
 
-/// Returns the command that runs a row's scenario, for a remedy that adds a flag to it.
-fn run_command(row: &ScenarioResult) -> String {
-    with_own_command(format!(
-        "`cargo consensus-bench run{} --scenario {}`",
-        own_file_flag(),
-        row.scenario.name
-    ))
+/// Returns the scenario's description, or `otherwise` if it has none.
+fn description_or(row: &ScenarioResult, otherwise: &str) -> String {
+    if row.scenario.about.is_empty() { otherwise.into() } else { row.scenario.about.clone() }
 }

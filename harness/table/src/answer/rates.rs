@@ -2,17 +2,20 @@
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{CurvePoint, Interval, Metric, Number, ScenarioResult};
+use consensus_bench_data::summary::cpu_at;
 use consensus_bench_run::measure::meets_target;
 
+use super::command::run_command;
 use super::grid::{Case, Grid};
-use super::loads::describe_target;
-use super::{Answer, NamedRows, run_command};
+use super::loads::{
+    describe_target, measured_phase_details, offered_rate_column, per_commit, response_times,
+};
+use super::{Answer, NamedRows};
 use crate::column::{Column, Shown};
-use crate::layout::offered_rate_column;
 use crate::quantity::{self, in_unit};
-use crate::throughput::{latency_targets, limit_of_search, sustained_text};
+use crate::rates::{latency_targets, limit_of_search, sustained_text};
 
-const STEP_HEADS: [&str; 5] = ["committed", "success", "p50", "p99", "target"];
+const STEP_HEADS: [&str; 6] = ["committed", "success", "p50", "p99", "target", "CPU/commit"];
 const STEP_LEGEND: &str = "Committed counts the answers that arrived during a step. The success and the times are those of the requests that were due in it. A step also misses the target if its queue grows.";
 /// A young cluster counts as faster if short probes held this multiple of the sustained rate.
 const YOUNG_FACTOR: f64 = 1.2;
@@ -43,7 +46,8 @@ pub(super) fn ramp(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let steps = Grid::listed("Each step of the ramp", named, &["offered"], &STEP_HEADS, cases);
     Answer {
         about: "a load that rises for as long as requests succeed".into(),
-        grids: vec![rates, steps.with_findings([STEP_LEGEND.into()])],
+        grids: [vec![rates, steps.with_findings([STEP_LEGEND.into()])], measured_phase_details(named)]
+            .concat(),
         notes: Vec::new(),
     }
 }
@@ -52,13 +56,14 @@ pub(super) fn ramp(first: &ScenarioResult, named: &NamedRows) -> Answer {
 pub(super) fn search(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let has_ramp = measured_ramp(first).is_some();
     let columns = [
-        Column::new("sustainable", |row| {
-            Some(Shown { number: row.number(metric::SUSTAINABLE_PER_S), ..Shown::text(sustained_text(row)?) })
+        Column::new("sustainable", |row: &ScenarioResult| {
+            let rate = Shown::from(row.number(metric::SUSTAINABLE_PER_S)?);
+            Some(Shown { value: sustained_text(row)?, bounds: None, ..rate })
         }),
-        Column::metric(metric::OPTIMAL_PER_S).with_heading("optimal"),
-        Column::metric(metric::MAXIMUM_PER_S).with_heading("maximum"),
+        Column::headed("optimal", metric::OPTIMAL_PER_S),
+        Column::headed("maximum", metric::MAXIMUM_PER_S),
     ];
-    let columns = columns.into_iter().chain(has_ramp.then(average_column));
+    let columns = columns.into_iter().chain((has_ramp || named.is_detailed()).then(average_column));
     let columns: Vec<_> = columns.chain([Column::metric(metric::SATURATED_CPU_NS_PER_COMMIT)]).collect();
     let definitions = format!(
         "Sustainable is the highest rate that kept p99 ≤ {} with {} success and no growing queue. {} CPU time is that of \
@@ -72,16 +77,14 @@ pub(super) fn search(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let mut grids =
         vec![Grid::of_rows("Commits per second", named, &columns).with_findings(limits.chain([definitions]))];
     if !has_ramp {
-        let times =
-            [metric::RESPONSE_NS_P50, metric::RESPONSE_NS_P99, metric::SUCCESS_RATIO].map(Column::metric);
-        let columns: Vec<_> = [offered_rate_column()].into_iter().chain(times).collect();
-        grids.push(Grid::of_rows("Response times under the constant load", named, &columns));
+        grids.push(response_times("Response times under the constant load", named));
     }
-    let cases = named.shown.iter().flat_map(|row| search_cases(row));
+    let cases = named.shown.iter().flat_map(|row| search_cases(row, named));
     let steps = Grid::listed("Each rate that was offered", named, &["offered", "step"], &STEP_HEADS, cases);
     let caveat = "The ramp and the short probes miss pauses that are rarer or come later. A long probe ends once it can't \
                   meet the target.";
     grids.push(steps.with_findings([format!("{STEP_LEGEND} {caveat}")]));
+    grids.extend(if has_ramp { measured_phase_details(named) } else { named.details([per_commit(named)]) });
     Answer { about: "the highest rate that meets the latency target".into(), grids, notes: Vec::new() }
 }
 
@@ -106,7 +109,7 @@ fn steps(row: &ScenarioResult) -> impl Iterator<Item = &Interval> {
 }
 
 fn average_column() -> Column {
-    Column::new("average", |row| Some(Shown::in_unit(row.metric(metric::THROUGHPUT_PER_S)?.value, "1/s")))
+    Column::new("average", |row: &ScenarioResult| row.metric(metric::THROUGHPUT_PER_S).map(Shown::metric))
 }
 
 /// Returns the highest commit rate among the steps that meet a condition. If that is the rate that the ramp reached, it
@@ -130,10 +133,14 @@ fn higher_rate_remedy(named: &NamedRows, row: &ScenarioResult) -> Option<String>
                 "a short probe puts it near {}, so add `--rate {}` to {}",
                 in_unit(capacity.value, "1/s"),
                 (start_per_s / unit).round() * unit,
-                run_command(row)
+                run_command(named, &["--rate", "--speed"])
             )
         }
-        None => format!("add `--rate {}` to {} to go on from there", reached_per_s.ceil(), run_command(row)),
+        None => format!(
+            "add `--rate {}` to {} to go on from there",
+            reached_per_s.ceil(),
+            run_command(named, &["--rate", "--speed"])
+        ),
     };
     Some(format!("{} did not reach its limit: {remedy}.", named.name(row)))
 }
@@ -165,11 +172,16 @@ fn describe_limit(row: &ScenarioResult) -> Option<String> {
 }
 
 /// Returns the steps of the ramp and the probes of the search, by ascending rate.
-fn search_cases(row: &ScenarioResult) -> Vec<Case<'_>> {
+fn search_cases<'a>(row: &'a ScenarioResult, named: &NamedRows) -> Vec<Case<'a>> {
     let of_ramp = steps(row).map(|step| (step.offered_per_s, "ramp", ramp_case(row, step)));
     let curve = row.throughput.iter().flat_map(|found| &found.curve);
     let of_search = curve.map(|point| {
-        (point.offered_per_s, if point.confirming { "long probe" } else { "probe" }, probe_case(row, point))
+        let cpu_ns = cpu_at(row, point).filter(|_| named.is_detailed());
+        (
+            point.offered_per_s,
+            if point.confirming { "long probe" } else { "probe" },
+            probe_case(row, point, cpu_ns),
+        )
     });
     let mut cases: Vec<_> = of_ramp.chain(of_search).collect();
     cases.sort_by(|a, b| a.0.total_cmp(&b.0));
@@ -188,10 +200,10 @@ fn ramp_case<'a>(row: &'a ScenarioResult, step: &Interval) -> Case<'a> {
         generator_kept_up: step.was_sent(),
         confirming: false,
     };
-    probe_case(row, &point)
+    probe_case(row, &point, None)
 }
 
-fn probe_case<'a>(row: &'a ScenarioResult, point: &CurvePoint) -> Case<'a> {
+fn probe_case<'a>(row: &'a ScenarioResult, point: &CurvePoint, cpu_ns: Option<f64>) -> Case<'a> {
     let time = |key: &Key, ns: u64| {
         Some(Shown::from(
             row.number_with_success(&Metric::measured(key, ns as f64, None, 1), Some(point.success)),
@@ -205,10 +217,12 @@ fn probe_case<'a>(row: &'a ScenarioResult, point: &CurvePoint) -> Case<'a> {
     };
     let cells = vec![
         Some(Shown::in_unit(point.achieved_per_s, "1/s")),
-        Some(Shown::text(quantity::share(point.success))).filter(|_| !point.success.is_nan()),
+        Some(Shown::text(quantity::share(point.success)).standing_for(metric::SUCCESS_RATIO))
+            .filter(|_| !point.success.is_nan()),
         time(metric::RESPONSE_NS_P50, point.p50_ns),
         time(metric::RESPONSE_NS_P99, point.p99_ns),
         Some(Shown::text(verdict)),
+        cpu_ns.map(|ns| Shown::in_unit(ns, "ns")),
     ];
     Case { row, keys: vec![in_unit(point.offered_per_s, "1/s")], cells }
 }

@@ -1,59 +1,64 @@
 //! The answer of the resource measurement: CPU, memory, network and storage under a constant load, and the bottlenecks.
 
-use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Bottleneck, NO_OP, Resource, ScenarioResult, Severity};
+use consensus_bench_data::metric;
+use consensus_bench_data::results::{Bottleneck, MemoryLevel, NO_OP, Resource, ScenarioResult, Severity};
 use consensus_bench_data::summary::{MEMORY_COMMANDS, resident_memory};
 
+use super::conditions::keeps_no_log;
 use super::grid::Grid;
-use super::loads::cpu_column;
-use super::{Answer, NamedRows};
+use super::loads::{cpu_column, offered_rate_column, per_commit, response_times, storage_column};
+use super::{Answer, NamedRows, description_or};
 use crate::column::Column;
-use crate::layout::{description_or, offered_rate_column};
 use crate::quantity;
 
 /// The rule for limits of the machine. What it finds about memory is growth, which limits nothing yet.
 const MACHINE_RULE: &str = "resource-constraint";
 
+const CORES_LEGEND: &str = "Cores are CPU time per wall time: of this process, of the thread that runs all replicas, and of the load generator. The most resident memory of a library includes the harness.";
+
 pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
-    let cpu_and_memory = [
+    let mut cpu_and_memory = vec![
         offered_rate_column(),
         Column::metric(metric::RESPONSE_NS_P99),
         cpu_column(),
         Column::number("resident\nmemory", resident_memory),
-        Column::metric(metric::OWN_HEAP_BYTES).with_heading("heap"),
-        Column::metric(metric::MEMORY_GROWTH_BYTES_PER_S).with_heading("memory\ngrowth"),
+        Column::headed("heap", metric::OWN_HEAP_BYTES),
+        Column::headed("memory\ngrowth", metric::MEMORY_GROWTH_BYTES_PER_S),
     ];
+    cpu_and_memory.extend(named.details([
+        Column::headed("most\nresident", metric::RSS_BYTES_MAX),
+        Column::headed("process", metric::CPU_PROCESS_CORES),
+        Column::headed("cluster", metric::CLUSTER_THREAD_CORES),
+        Column::headed("load", metric::GENERATOR_THREAD_CORES),
+    ]));
     let traffic = [
-        Column::metric(metric::TRANSPORT_BYTES_PER_S).with_heading("network"),
-        Column::metric(metric::TRANSPORT_MESSAGES_PER_S).with_heading("messages"),
-        storage_column("log writes", metric::LOG_BYTES_PER_S),
-        storage_column("fsyncs", metric::SYNCS_PER_S),
+        Column::headed("network", metric::TRANSPORT_BYTES_PER_S),
+        Column::headed("messages", metric::TRANSPORT_MESSAGES_PER_S),
+        storage_column(named, "log writes", metric::LOG_BYTES_PER_S),
+        storage_column(named, "fsyncs", metric::SYNCS_PER_S),
     ];
-    let per_commit = [
-        Column::metric(metric::CPU_NS_PER_COMMIT).with_heading("CPU time"),
-        Column::metric(metric::MESSAGES_PER_COMMIT).with_heading("messages"),
-        Column::metric(metric::BYTES_PER_COMMIT).with_heading("sent"),
-        Column::metric(metric::ALLOCATIONS_PER_COMMIT).with_heading("allocations"),
-        storage_column("fsyncs", metric::SYNCS_PER_COMMIT),
-    ];
-    let no_storage = named.shown.iter().all(|row| row.fsync.is_none());
+    let no_storage =
+        named.shown.iter().all(|row| row.fsync.is_none()) && !named.shown.iter().all(|row| keeps_no_log(row));
     let no_storage =
         no_storage.then(|| "Nothing is written to storage, because the logs are in memory.".into());
+    let mut grids = vec![
+        Grid::of_rows("CPU and memory of all replicas", named, &cpu_and_memory)
+            .with_findings(bottlenecks(named))
+            .with_findings(named.details([CORES_LEGEND.into()])),
+        Grid::of_rows("Network and storage of all replicas", named, &traffic).with_findings(no_storage),
+        per_commit(named),
+    ];
+    grids.extend(named.details([response_times("Response times", named)]));
+    let of_resident = named.names(|row| {
+        row.resources.as_ref().is_some_and(|used| used.memory_growth_of == Some(MemoryLevel::Rss))
+    });
+    let of_resident = of_resident
+        .map(|names| format!("{names}: memory growth refers to resident memory; the heap is not counted"));
     Answer {
         about: description_or(first, "resource use under a constant load"),
-        grids: vec![
-            Grid::of_rows("CPU and memory of all replicas", named, &cpu_and_memory)
-                .with_findings(bottlenecks(named)),
-            Grid::of_rows("Network and storage of all replicas", named, &traffic).with_findings(no_storage),
-            Grid::of_rows("For each commit at this rate, wake-ups included", named, &per_commit),
-        ],
-        notes: memory_note(named).into_iter().collect(),
+        grids,
+        notes: memory_note(named).into_iter().chain(named.details(of_resident)).collect(),
     }
-}
-
-/// Returns a column that is empty for a row without a log on disk.
-fn storage_column(head: &str, key: &'static Key) -> Column {
-    Column::number(head, move |row| row.number(key).filter(|_| row.fsync.is_some()))
 }
 
 /// Returns a sentence for each bottleneck that affects the numbers, and one for the rows that have none.
@@ -64,10 +69,9 @@ fn bottlenecks(named: &NamedRows) -> Vec<String> {
         let line = |found: &Bottleneck| {
             let Bottleneck { resource, severity, evidence, .. } = found;
             let name = named.name(row);
-            match row
-                .number(metric::MEMORY_GROWTH_BYTES_PER_S)
-                .filter(|_| *resource == Resource::Memory && found.rule == MACHINE_RULE)
-            {
+            match row.number(metric::MEMORY_GROWTH_BYTES_PER_S).filter(|_| {
+                *resource == Resource::Memory && found.rule == MACHINE_RULE && !named.is_detailed()
+            }) {
                 Some(growth) => format!(
                     "The memory of {name} still grows by {}; `long_life` shows whether it settles.",
                     growth.value_text()
@@ -79,15 +83,19 @@ fn bottlenecks(named: &NamedRows) -> Vec<String> {
                 ),
             }
         };
-        lines.extend(major_bottlenecks(row).map(line));
+        lines.extend(notable_bottlenecks(row, named).map(line));
     }
-    let unlimited = named.names(|row| is_judged(row) && major_bottlenecks(row).next().is_none());
+    let unlimited = named.names(|row| is_judged(row) && notable_bottlenecks(row, named).next().is_none());
     lines.extend(unlimited.map(|names| format!("At this rate no bottleneck was found in {names}.")));
     lines
 }
 
-fn major_bottlenecks(row: &ScenarioResult) -> impl Iterator<Item = &Bottleneck> {
-    row.resources.iter().flat_map(|used| &used.bottlenecks).filter(|found| found.severity > Severity::Low)
+fn notable_bottlenecks<'a>(
+    row: &'a ScenarioResult,
+    named: &NamedRows,
+) -> impl Iterator<Item = &'a Bottleneck> {
+    let all = row.resources.iter().flat_map(|used| &used.bottlenecks);
+    all.filter(|found| found.severity > Severity::Low || named.is_detailed())
 }
 
 fn memory_note(named: &NamedRows) -> Option<String> {

@@ -9,7 +9,8 @@ use crate::width::fit_to_terminal;
 impl Table {
     /// Renders the table as text without control characters, at most [as wide as the terminal](crate::fit_terminal).
     pub fn terminal(&self) -> String {
-        self.render_groups(printable, |rows| lines_of(&self.to_comfy_table(rows))).join("\n")
+        self.render_groups(printable, |rows| lines_of(&self.to_comfy_table(rows), self.split_width))
+            .join("\n")
     }
 
     pub(crate) fn to_comfy_table(&self, rows: &[&[Cell]]) -> comfy_table::Table {
@@ -42,8 +43,8 @@ impl Table {
 }
 
 /// Renders a `comfy_table` table without trailing spaces, at most [as wide as the terminal](crate::fit_terminal).
-pub(crate) fn lines_of(table: &comfy_table::Table) -> String {
-    let parts = fit_to_terminal(table);
+fn lines_of(table: &comfy_table::Table, split_width: Option<usize>) -> String {
+    let parts = fit_to_terminal(table, split_width);
     let lines = parts.iter().flat_map(comfy_table::Table::lines);
     lines.map(|line| printable(line.trim_end())).collect::<Vec<_>>().join("\n")
 }

@@ -21,7 +21,6 @@ mod figures;
 mod overview;
 pub mod page;
 mod profiles;
-mod reasons;
 mod summary;
 pub mod terminal;
 mod verdict;

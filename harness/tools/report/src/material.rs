@@ -18,7 +18,8 @@ use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
 use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_store::{NamedRuns, Store, StoreError};
-use consensus_bench_table::{RowNames, by_table, distinct, share_a_table, shows_numbers};
+pub use consensus_bench_table::Rows;
+use consensus_bench_table::{by_scenario, distinct, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
 
 /// The maximum number of history entries read for a row. The protocols of a scenario share it.
@@ -80,18 +81,6 @@ pub struct RunProfile {
     pub profile: FoundProfile,
     /// The flame graph, as a standalone SVG.
     pub svg: String,
-}
-
-/// The rows of one scenario that share a table.
-#[derive(Clone, Debug)]
-pub struct Rows<'a> {
-    /// The scenario's name.
-    pub scenario: &'a str,
-    /// The title for headings: the name, with a number if earlier rows did other work under the same name.
-    pub title: String,
-    /// All rows, including those without numbers.
-    pub all: Vec<&'a ScenarioResult>,
-    names: RowNames<'a>,
 }
 
 impl Material {
@@ -295,38 +284,6 @@ fn add_machine_times(percentiles: &mut Vec<Percentiles>, scenario: &str, delays:
             percentiles.push(Percentiles { scenario, row, times: delays });
         }
     }
-}
-
-impl<'a> Rows<'a> {
-    /// Returns the rows whose numbers may be shown.
-    pub(crate) fn shown(&self) -> impl Iterator<Item = &'a ScenarioResult> {
-        self.all.iter().copied().filter(|result| shows_numbers(result))
-    }
-
-    /// Returns a row's name in this scenario: its protocol, and what tells it from that protocol's other rows.
-    pub(crate) fn name_of(&self, row: &ScenarioResult) -> String {
-        self.names.of(row)
-    }
-
-    /// Returns whether earlier rows did other work under the same name.
-    pub(crate) fn reuses_scenario_name(&self) -> bool {
-        self.title != self.scenario
-    }
-}
-
-/// Groups rows by scenario, in order of first appearance. Rows with the same scenario name but other events form
-/// separate groups.
-pub(crate) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Rows<'a>> {
-    let mut counts = BTreeMap::new();
-    let titled = |all: Vec<&'a ScenarioResult>| {
-        let scenario = all[0].scenario.name.as_str();
-        let title = match *counts.entry(scenario).and_modify(|count| *count += 1).or_insert(1) {
-            1 => scenario.into(),
-            number => format!("{scenario} (plan {number})"),
-        };
-        Rows { scenario, title, names: RowNames::among(all.iter().copied()), all }
-    };
-    by_table(rows, |_, _| true).into_iter().map(titled).collect()
 }
 
 /// Returns the rankings of the runs. A single finished run has stored its rankings, so they are not computed again.

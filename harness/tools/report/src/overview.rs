@@ -6,7 +6,7 @@ use std::iter::once;
 use std::path::Path;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{Number, RunResults, ScenarioResult};
+use consensus_bench_data::results::{RunResults, ScenarioResult, verdict_of};
 use consensus_bench_data::scenario::TIMELINE;
 use consensus_bench_data::sharing::shared_command;
 use consensus_bench_data::threshold::ThresholdOutcome;
@@ -19,7 +19,7 @@ use crate::criterion_link;
 use crate::identity::Appearances;
 use crate::material::Material;
 use crate::story;
-use crate::story::{Board, BoardRow, CheckedTarget, Matrix, RunSummary, ordinal};
+use crate::story::{Board, BoardRow, CheckedTarget, RunSummary, constant_rate, no_numbers_reason, ordinal};
 
 /// Renders the heading of the page at `path`, which states what ran, where and when.
 pub(crate) fn heading(material: &Material, path: &Path) -> Markup {
@@ -69,8 +69,7 @@ pub(crate) fn format_utc_time(unix_s: u64) -> String {
 /// Renders the rankings of protocols by rate, cost and outage, and then names the scenarios of the missing ones.
 pub(crate) fn rankings(story: &RunSummary, cards: &[Card], looks: &Appearances) -> Markup {
     let boards = |boards: &[Board]| (!boards.is_empty()).then(|| board_tables(boards, cards, looks));
-    let costs = (!story.costs.is_empty())
-        .then(|| html! { @for boards in &story.costs { (cost_table(boards, cards, looks)) } });
+    let costs = boards(&story.costs.concat());
     let is_rate = |board: &Board| board.metric.has_quantity_of(metric::THROUGHPUT_PER_S);
     let about_costs = match story.costs.iter().flatten().map(is_rate).collect::<Vec<_>>() {
         rates if !rates.contains(&true) => "What does a commit cost in each protocol?",
@@ -116,14 +115,14 @@ fn scenario_link(board: &Board, cards: &[Card]) -> Markup {
 
 fn board_tables(boards: &[Board], cards: &[Card], looks: &Appearances) -> Markup {
     html! {
-        @for board in boards {
+        @for (at, board) in boards.iter().enumerate() {
             p.what { (board.label) ", in " (scenario_link(board, cards)) }
             @for group in &board.groups {
                 @if !group.title.is_empty() && board.groups.len() > 1 { p.promise { (group.title) } }
                 @if group.rows.len() > 1 { p.verdict { (group.verdict) } }
                 (bars(board, &group.rows, looks))
             }
-            @if !board.note.is_empty() { p.note { (board.note) } }
+            @if !board.note.is_empty() && boards.get(at + 1).is_none_or(|next| next.note != board.note) { p.note { (board.note) } }
         }
     }
 }
@@ -156,31 +155,6 @@ fn bars(board: &Board, rows: &[BoardRow], looks: &Appearances) -> Markup {
         table.add_row_of(Some(&row.protocol), [row_name_cell(row, looks), bar, Cell::from(&row.shown)]);
     }
     table.html()
-}
-
-/// Renders the table of one scenario, with a column for each cost.
-fn cost_table(boards: &[Board], cards: &[Card], looks: &Appearances) -> Markup {
-    let Some(first) = boards.first() else { return html! {} };
-    let row_of = |board: &Board, name: &str| -> Option<BoardRow> {
-        board.groups.iter().flat_map(|group| &group.rows).find(|row| row.name == name).cloned()
-    };
-    let heads = boards.iter().map(|board| board.label.replace(" per commit", "").into());
-    let mut table = Table::with_heads(once("protocol".into()).chain(heads)).of_class("costs");
-    for row in first.groups.iter().flat_map(|group| &group.rows) {
-        let costs = boards.iter().map(|board| cost_cell(row_of(board, &row.name)));
-        table.add_row_of(Some(&row.protocol), once(row_name_cell(row, looks)).chain(costs));
-    }
-    html! {
-        p.what { "in " (scenario_link(first, cards)) }
-        (table.html())
-        @if !first.note.is_empty() { p.note { (first.note) } }
-    }
-}
-
-/// Returns a cell with a cost. There is no room for its confidence interval, so that goes into the tooltip.
-fn cost_cell(row: Option<BoardRow>) -> Cell {
-    let Some(row) = row else { return quantity::NOTHING.into() };
-    Cell::from(Number::of(&row.metric).short_text()).titled(Some(row.shown))
 }
 
 /// Renders a line for each protocol, with its targets.
@@ -235,20 +209,31 @@ fn target_item(held: &CheckedTarget) -> Markup {
     }
 }
 
-/// Renders the table of protocols by scenarios.
-pub(crate) fn matrix(material: &Material, story: &RunSummary, looks: &Appearances) -> Markup {
-    let Matrix { columns, rows } = &story.matrix;
-    let heads = columns.iter().map(|column| {
-        Cell::from(&column.scenario).on_page(html! { (column.scenario) br; span.muted { (column.what) } })
+/// Renders the main number of every row, with a column for each scenario.
+pub(crate) fn all_results(material: &Material, story: &RunSummary, looks: &Appearances) -> Markup {
+    // Rows that differ only in network or storage share a line, which shows the first.
+    let name_of = |row: &ScenarioResult| row.protocol.clone() + &row.variant_after(" ");
+    let protocols = material.protocols();
+    let mut firsts: Vec<_> = material.results().collect();
+    firsts.sort_by_cached_key(|row| protocols.iter().position(|known| *known == row.protocol));
+    let mut seen = BTreeSet::new();
+    firsts.retain(|row| seen.insert(name_of(row)));
+    let scenarios = material.scenarios();
+    let heads = scenarios.iter().zip(&story.by_scenario).map(|(rows, board)| {
+        let what = board.as_ref().map_or("", |board| &board.label);
+        Cell::from(&rows.title).on_page(html! { (rows.title) br; span.muted { (what) } })
     });
     let mut table =
         Table::with_heads(once("protocol".into()).chain(heads)).of_class("matrix").scrolling("Results");
-    for (name, cells) in rows {
-        let protocol = Matrix::protocol_of(material, name);
-        table.add_row_of(
-            Some(protocol),
-            once(looks.name_cell(protocol, name)).chain(cells.iter().map(matrix_cell)),
-        );
+    for first in firsts {
+        let name = name_of(first);
+        let cells = scenarios.iter().zip(&story.by_scenario).map(|(rows, board)| {
+            let row = rows.all.iter().find(|row| name_of(row) == name);
+            row.map_or("–".into(), |row| {
+                result_cell(row, board.as_ref().and_then(|board| board.row_named(&rows.name_of(row))))
+            })
+        });
+        table.add_row_of(Some(&first.protocol), once(looks.name_cell(&first.protocol, &name)).chain(cells));
     }
     html! {
         (table.html())
@@ -261,14 +246,24 @@ pub(crate) fn matrix(material: &Material, story: &RunSummary, looks: &Appearance
     }
 }
 
-fn matrix_cell(cell: &story::MatrixCell) -> Cell {
-    let why = cell.failed.clone().or_else(|| (!cell.disturbed.is_empty()).then(|| cell.disturbed.join("; ")));
-    Cell::from(&cell.text).titled(why).of_class(cell.is_unsafe.then_some("bad")).on_page(html! {
-        @if cell.is_unsafe { "✗ " }
-        (cell.text)
-        @if !cell.disturbed.is_empty() { " *" }
-        @if cell.interrupted { " †" }
-        @if let Some(place) = cell.place { br; span.muted { @if cell.tie { "= " } (ordinal(place)) } }
+/// Returns the cell with a row's main number and its rank, or with the reason why it has none.
+fn result_cell(row: &ScenarioResult, ranked: Option<&BoardRow>) -> Cell {
+    let verdict = verdict_of(row);
+    if verdict.broke_promise() {
+        return Cell::from(format!("✗ {}", verdict.label())).of_class(Some("bad"));
+    } else if verdict.is_documented_loss() {
+        return verdict.label().into();
+    } else if let Some(missing) = no_numbers_reason(row) {
+        return Cell::from(if missing.failed { "✗ failed" } else { "not measured" })
+            .titled(Some(missing.reason));
+    }
+    let Some(ranked) = ranked else { return "–".into() };
+    Cell::from(&ranked.shown).titled(Some(row.disturbed.join("; ")).filter(|why| !why.is_empty())).on_page(html! {
+        (ranked.shown)
+        @if let Some(rate) = constant_rate(row) { " at " (rate) }
+        @if !row.disturbed.is_empty() { " *" }
+        @if ranked.interrupted { " †" }
+        @if let Some(place) = ranked.place { br; span.muted { @if ranked.is_tied { "= " } (ordinal(place)) } }
     })
 }
 

@@ -69,7 +69,11 @@ pub fn page_at(material: &Material, path: &Path) -> String {
             ),
             section("charts", "More charts", figures::render_cards(others, &looks, detail)),
             section("protocols", "Protocol by protocol", overview::protocols(material, &story, &looks)),
-            section("results", "All results", has_matrix.then(|| overview::matrix(material, &story, &looks))),
+            section(
+                "results",
+                "All results",
+                has_matrix.then(|| overview::all_results(material, &story, &looks)),
+            ),
             section("tables", "Scenario by scenario", has_summary.then(|| tables.clone())),
             section("hosts", "Host by host", hosts::section(material, &looks)),
             section(charts::ids::PROFILE, PROFILE_TITLE, profiles::section(material, detail.profiles)),

@@ -22,6 +22,8 @@ const MAX_ROWS: usize = 8;
 
 /// The height in pixels of a frame whose picture states none.
 const USUAL_HEIGHT: u32 = 480;
+/// The expression by which the script of a flame graph computes the width of its frames.
+const INNER_WIDTH: &str = "svg.width.baseVal.value - xpad * 2";
 
 /// The difference between two profiles of the same protocol and scenario.
 #[derive(Clone, Debug)]
@@ -170,6 +172,8 @@ fn row(name: &str, change: &CostChange, measured: ComparedCost) -> [Cell; 5] {
 
 /// Renders a frame that is as high as its flame graph.
 pub(crate) fn sandboxed_frame(title: &str, svg: &str) -> Markup {
+    // A frame may start its script before it has a width, and Inferno would then set a negative one and divide by it.
+    let svg = &svg.replace(INNER_WIDTH, &format!("Math.max({INNER_WIDTH}, 1)"));
     html! {
         iframe.flame sandbox="allow-scripts" title=(title) loading="lazy" height=(height_of(svg).unwrap_or(USUAL_HEIGHT))
             src={ "data:image/svg+xml;base64," (STANDARD.encode(svg)) } {}
@@ -190,6 +194,15 @@ fn too_large_note(place: &str) -> Markup {
 mod tests {
     use super::*;
     use crate::samples;
+
+    #[test]
+    fn a_frame_without_a_width_sets_no_negative_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let frame = sandboxed_frame("t", &samples::profile(folder.path(), 30).svg).into_string();
+        let encoded = frame.split_once("base64,").unwrap().1.split_once('"').unwrap().0;
+        let svg = String::from_utf8(STANDARD.decode(encoded).unwrap()).unwrap();
+        assert!(svg.contains("frames.attributes.width.value = Math.max("));
+    }
 
     #[test]
     fn a_frame_is_as_high_as_its_flame_graph() {

@@ -128,6 +128,30 @@
     remember();
   });
 
+  // A table that is too wide for its box first gets tighter, and then gives each row a block in which every value has
+  // its heading. Without this script it scrolls.
+  function fit(box) {
+    box.classList.remove("tight", "stacked");
+    for (const form of ["tight", "stacked"]) if (box.scrollWidth > box.clientWidth) box.classList.add(form);
+    if (!box.classList.contains("stacked")) return;
+    const parts = (head) => [...head.childNodes].map((part) => part.textContent).filter((text) => text);
+    const heads = all("thead th", box).map((head) => parts(head).join(head.querySelector("br") ? ": " : " "));
+    for (const cell of all("td", box)) cell.dataset.head = heads[cell.cellIndex] ?? "";
+  }
+  // A box also gets its width when it is unfolded.
+  const widths = new WeakMap();
+  const resized = new ResizeObserver((changes) => {
+    for (const { target } of changes) {
+      if (widths.get(target) === target.offsetWidth) continue;
+      widths.set(target, target.offsetWidth);
+      requestAnimationFrame(() => fit(target));
+    }
+  });
+  for (const box of all(".scroll")) {
+    if (box.checkVisibility?.()) fit(box);
+    resized.observe(box);
+  }
+
   function restore() {
     const [anchor, ...state] = location.hash.slice(1).split(";");
     for (const part of state) {

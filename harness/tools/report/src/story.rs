@@ -9,6 +9,7 @@ use consensus_bench_data::results::{
     Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, ScenarioResult, guarantee_in_words,
     verdict_of,
 };
+use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_table::is_rising;
 use consensus_bench_table::quantity::{self, NOTHING};
 
@@ -16,14 +17,15 @@ use crate::material::Material;
 
 mod boards;
 mod families;
-mod matrix;
+mod legend;
 mod steps;
 mod targets;
 
 use boards::BoardBuilder;
+pub(crate) use boards::constant_rate;
 pub(crate) use families::family_table;
 pub use families::{Family, families};
-pub(crate) use matrix::{Matrix, MatrixCell};
+pub(crate) use legend::{all_conditions, short_legend};
 pub(crate) use steps::step_in_words;
 pub(crate) use targets::{CheckedTarget, Targets};
 
@@ -41,8 +43,8 @@ pub(crate) struct RunSummary {
     pub headlines: Vec<Board>,
     /// A summary of each protocol.
     pub protocols: Vec<ProtocolStory>,
-    /// The table of every protocol under every scenario.
-    pub matrix: Matrix,
+    /// The ranking by the main number of every scenario, in their order, if any row has that number.
+    pub by_scenario: Vec<Option<Board>>,
 }
 
 /// A ranking of protocols by one metric of one scenario.
@@ -87,6 +89,8 @@ pub(crate) struct BoardRow {
     pub place: Option<usize>,
     /// The value.
     pub metric: Metric,
+    /// Whether the row shares its rank, or does not differ significantly from the one before.
+    pub is_tied: bool,
     /// The kind of the value.
     pub kind: NumberKind,
     /// The formatted value, with its confidence interval or range.
@@ -144,7 +148,7 @@ impl RunSummary {
             )
         });
         let protocols = protocols.collect();
-        RunSummary { protocols, matrix: Matrix::of(material), capacity, costs, leader, headlines }
+        RunSummary { protocols, by_scenario: boards.by_scenario(), capacity, costs, leader, headlines }
     }
 
     /// Returns whether the rankings by rate, cost or outage have two rows that can be compared.
@@ -154,10 +158,23 @@ impl RunSummary {
     }
 }
 
+impl ProtocolStory {
+    /// Returns a line for each target that the protocol missed.
+    pub(crate) fn missed_targets(&self) -> impl Iterator<Item = String> {
+        let missed = self.targets.0.iter().filter(|held| held.met == Some(ThresholdOutcome::No));
+        missed.map(|held| format!("✗ {} misses {}: {}", self.protocol, held.target, held.evidence))
+    }
+}
+
 impl Board {
     /// Returns the protocols on this board.
     pub(crate) fn protocols(&self) -> BTreeSet<&str> {
         self.groups.iter().flat_map(|group| &group.rows).map(|row| row.protocol.as_str()).collect()
+    }
+
+    /// Returns the row with this name.
+    pub(crate) fn row_named(&self, name: &str) -> Option<&BoardRow> {
+        self.groups.iter().flat_map(|group| &group.rows).find(|row| row.name == name)
     }
 
     fn row_of(&self, protocol: &str) -> Option<(&BoardGroup, &BoardRow)> {
@@ -211,14 +228,9 @@ impl BoardGroup {
             return format!("not ranked: {}", rows.collect::<Vec<_>>().join(", "));
         }
         let by = second.ratio.as_ref().map(|ratio| format_margin(ratio, better)).unwrap_or_default();
-        let sure = match second.ratio {
-            None => String::new(),
-            Some(_) if is_exact(second) => String::new(),
-            Some(Ratio { lower: None, upper: None, .. }) => {
-                " (point estimates only, so this may be chance)".into()
-            }
-            Some(_) => String::new(),
-        };
+        let is_bare = matches!(second.ratio, Some(Ratio { lower: None, upper: None, .. }));
+        let sure =
+            if is_bare && !is_exact(second) { " (point estimates only, so this may be chance)" } else { "" };
         match by.as_str() {
             "" => format!("{} is ahead of {}{sure}", first.name, second.name),
             by => format!("{} is ahead of {} by {by}{sure}", first.name, second.name),
@@ -293,8 +305,12 @@ fn board_row(
         protocol: row.protocol.clone(),
         name,
         place: place.map(|place| place.place),
+        is_tied: ranking.zip(place).is_some_and(|(ranking, own)| {
+            own.tied_with_previous
+                || ranking.places.iter().filter(|other| other.place == own.place).count() > 1
+        }),
         kind: number(&metric, row).kind,
-        shown: matrix::with_cluster_size(shown(&metric, row), replicas),
+        shown: with_cluster_size(shown(&metric, row), replicas),
         replicas,
         ratio: place.and_then(|place| place.ratio_to_best),
         disturbed: row.is_disturbed_in(&metric),
@@ -327,7 +343,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         }
         let of_board = rows.iter().find(|result| result.scenario.name == board.scenario);
         let value = of_board.map_or_else(|| Number::of(&row.metric), |result| number(&row.metric, result));
-        let value = matrix::with_cluster_size(value.short_text(), row.replicas);
+        let value = with_cluster_size(value.short_text(), row.replicas);
         // The protocols' lines stand together, but their numbers may come from different loads.
         let source = if has_several_scenarios { format!(" in {}", board.scenario) } else { String::new() };
         parts.push(format!("{value} {}{source}{}", short_label(board), format_rank(group, row)));
@@ -364,12 +380,48 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         interrupted_in: named(&|result| {
             (result.outcome == Outcome::Interrupted).then(|| result.scenario.name.clone())
         }),
-        failed_in: named(&|result| {
-            Some(matrix::no_numbers_reason(result).filter(|found| found.failed)?.reason)
-        }),
+        failed_in: named(&|result| Some(no_numbers_reason(result).filter(|found| found.failed)?.reason)),
         not_measured_in: named(&|result| {
-            Some(matrix::no_numbers_reason(result).filter(|found| !found.failed)?.reason)
+            Some(no_numbers_reason(result).filter(|found| !found.failed)?.reason)
         }),
+    }
+}
+
+/// Appends the cluster size to a number if it differs from the size in the heading.
+fn with_cluster_size(shown: String, replicas: Option<usize>) -> String {
+    match replicas {
+        Some(replicas) => format!("{shown} ({replicas} replicas)"),
+        None => shown,
+    }
+}
+
+/// The reason why a result has no numbers.
+pub(crate) struct NoNumbersReason {
+    /// The reason, with its scenario.
+    pub(crate) reason: String,
+    /// Whether numbers were expected. A measurement that does not apply to a protocol is not a failure.
+    pub(crate) failed: bool,
+}
+
+/// Returns the reason why a result has no numbers, or `None` if it has some or is unsafe.
+pub(crate) fn no_numbers_reason(row: &ScenarioResult) -> Option<NoNumbersReason> {
+    let of = |failed: bool, reason: &str| {
+        Some(NoNumbersReason { reason: format!("{}: {reason}", row.scenario.name), failed })
+    };
+    if let Some(reason) = row.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
+        return of(false, reason);
+    }
+    match &row.outcome {
+        Outcome::Failed { reason } => of(true, reason),
+        Outcome::Completed | Outcome::Interrupted if !row.safety.checked => {
+            of(true, "safety was not checked")
+        }
+        Outcome::Interrupted if row.metrics.is_empty() => of(true, "it was interrupted"),
+        Outcome::Completed if row.metrics.is_empty() => {
+            let reason = row.faults.iter().find_map(|fault| fault.not_measured.as_deref());
+            of(false, reason.unwrap_or("it has no numbers"))
+        }
+        _ => None,
     }
 }
 

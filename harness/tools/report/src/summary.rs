@@ -7,7 +7,10 @@ use crate::material::Material;
 use crate::story;
 use crate::story::{Family, ProtocolStory, RunSummary};
 
-/// Renders the leading part with the warnings. Only violations and failures come before it.
+/// The number of lines on missed targets, which leave room for the table on the first screen.
+const MAX_MISSED_TARGETS: usize = 3;
+
+/// Renders the leading part with the warnings. Only violations, failures and missed targets come before it.
 pub(crate) fn section(material: &Material, story: &RunSummary, lead: Option<Markup>) -> Markup {
     let (failures, caveats): (Vec<_>, Vec<_>) =
         warnings(material, story).into_iter().partition(|line| line.starts_with('✗'));
@@ -21,11 +24,10 @@ pub(crate) fn section(material: &Material, story: &RunSummary, lead: Option<Mark
 /// Renders the table of the summary with its legend, or returns `None` if most of its numbers were not measured.
 pub(crate) fn families(material: &Material) -> Option<Markup> {
     let families = story::families(material);
-    let (table, legend) = story::family_table(&families);
     families.iter().any(Family::is_answered).then(|| {
         html! {
-            (table.of_class("numbers families").scrolling("Families").html())
-            p.about { @for line in legend.lines() { (line) br; } }
+            (story::family_table(&families).of_class("numbers families").scrolling("Families").html())
+            p.about { (story::all_conditions(&families).join(" ")) }
         }
     })
 }
@@ -62,6 +64,12 @@ fn warnings(material: &Material, story: &RunSummary) -> Vec<String> {
             quantity::counted(unsafe_rows, "result")
         ));
     }
+    let mut missed: Vec<_> = story.protocols.iter().flat_map(ProtocolStory::missed_targets).collect();
+    if missed.len() > MAX_MISSED_TARGETS {
+        let others = missed.split_off(MAX_MISSED_TARGETS - 1).len();
+        missed.push(format!("✗ {others} more targets were missed: the table of protocols has them."));
+    }
+    warnings.extend(missed);
     if disturbed > 0 {
         warnings.push(format!(
             "* {} disturbed: the table of protocols lists the causes, which may explain differences.",

@@ -13,7 +13,8 @@ use consensus_bench_table::{had_no_leader, quantity, wrapped};
 use crate::brief::brief_tables;
 use crate::material::Material;
 use crate::story::{
-    Family, ProtocolStory, RunSummary, documented_losses, families, family_table, step_in_words, truncate,
+    Family, ProtocolStory, RunSummary, documented_losses, families, family_table, short_legend,
+    step_in_words, truncate,
 };
 
 /// The width of the summary.
@@ -98,15 +99,14 @@ pub fn is_by_family(material: &Material) -> bool {
 
 fn family_lines(material: &Material, story: &RunSummary, paint: &Painter) -> Vec<String> {
     let families = families(material);
-    let (table, legend) = family_table(&families);
-    let mut lines = vec![table.compact().terminal()];
+    let mut lines = vec![family_table(&families).compact().terminal()];
+    lines.extend(short_legend(&families, FAMILY_TABLE_WIDTH));
     // Only protocols with the same guarantee are ranked.
     let rankings = story.capacity.iter().flat_map(|board| {
         let ranked = board.groups.iter().filter(|group| group.rows.len() > 1);
         ranked.map(|group| format!("{}: {}.", capitalised(&board.label), group.verdict))
     });
-    let notes = legend.lines().map(String::from).chain(rankings);
-    lines.extend(notes.flat_map(|note| wrapped(&printable(&note), " ", FAMILY_TABLE_WIDTH)));
+    lines.extend(rankings.flat_map(|ranking| wrapped(&printable(&ranking), "  ", FAMILY_TABLE_WIDTH)));
     // The tables already mark disturbed results. Protocols that are not in the tables are listed only if they failed,
     // or missed or may have missed a target.
     let shown = |one: &ProtocolStory| {
@@ -259,9 +259,7 @@ fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Paint
         for line in &one.failed_in {
             say(format!("✗ {} failed: {line}", one.protocol));
         }
-        for held in one.targets.0.iter().filter(|held| held.met == Some(ThresholdOutcome::No)) {
-            say(format!("✗ {} misses {}: {}", one.protocol, held.target, held.evidence));
-        }
+        one.missed_targets().for_each(&mut say);
     }
     let count = |of: fn(&ProtocolStory) -> usize| protocols.iter().map(of).sum::<usize>();
     match count(|one| one.interrupted_in.len()) {

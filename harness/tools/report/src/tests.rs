@@ -271,6 +271,19 @@ fn page_begins_with_the_table_that_says_most() {
 }
 
 #[test]
+fn a_missed_target_stands_before_the_first_table() {
+    let mut run = samples::run();
+    let start = |run: &RunResults| {
+        between(&page(&samples::material_from_results("a", run.clone())), "<main", "<table").to_string()
+    };
+    assert!(!start(&run).contains("misses"));
+    let row = run.results.iter_mut().find(|row| row.scenario.name == "latency").unwrap();
+    row.disturbed.clear();
+    row.scenario.target.response_p99_ms = 0.001;
+    assert!(start(&run).contains("✗ raft-rs misses p99 ≤ 0.001 ms"), "{}", start(&run));
+}
+
+#[test]
 fn comparison_of_stored_runs_passes_only_if_everything_was_judged() {
     let title = |only_counts: bool, edit: fn(&mut RunResults)| {
         let mut base = samples::run();
@@ -416,11 +429,8 @@ fn a_protocol_without_a_leader_has_no_outage_after_a_leader_crash() {
         row.record.episodes = vec![EpisodeRecord { name: "crash_leader".into(), cycles }];
         page(&samples::material_from_results("a", run))
     };
-    let marks = [
-        "after a leader crash",
-        "after the leader's crash",
-        "raft-rs has no leader, so replica 0 was struck",
-    ];
+    let marks =
+        ["after a leader crash", "a crash of the leader.", "raft-rs has no leader, so replica 0 was struck"];
     let [with, without] = [true, false].map(page_with);
     assert_eq!(marks.map(|mark| with.contains(mark)), [true, true, false]);
     assert_eq!(marks.map(|mark| without.contains(mark)), [false, false, true]);

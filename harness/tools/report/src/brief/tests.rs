@@ -1,6 +1,6 @@
 use consensus_bench_data::analysis::{CellRounds, scalability};
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{KneeLimit, Metric};
+use consensus_bench_data::results::{KneeLimit, Metric, Outcome};
 use consensus_bench_run::measure::fault_metrics_of_scenario;
 
 use consensus_bench_data::results::{CurvePoint, FaultResult};
@@ -164,6 +164,26 @@ fn every_kind_of_measurement_has_its_tables() {
     failed.outcome = Outcome::Failed { reason: "no cluster".into() };
     failed.withhold();
     let shown = brief_tables(&rows);
+    assert!(shown.lines().all(|line| line.chars().count() <= 120), "{shown}");
+    insta::assert_snapshot!(shown);
+}
+
+#[test]
+fn details_are_the_same_tables_with_more_columns() {
+    let mut rows = samples::rows();
+    rows.retain(|row| row.protocol != "pbft");
+    for rows in consensus_bench_table::by_scenario(&rows) {
+        let values = |extent| {
+            let grids = Answer::of(&rows, extent).grids;
+            grids.iter().map(|grid| grid.with_bounds_below().markdown()).collect::<String>()
+        };
+        let detailed = values(Extent::Detailed);
+        let whole = values(Extent::Whole);
+        let cells =
+            whole.split('|').filter(|cell| cell.trim().starts_with(|first: char| first.is_ascii_digit()));
+        cells.for_each(|cell| assert!(detailed.contains(cell.trim()), "{cell} is not in\n{detailed}"));
+    }
+    let shown = consensus_bench_table::full_tables(&rows);
     assert!(shown.lines().all(|line| line.chars().count() <= 120), "{shown}");
     insta::assert_snapshot!(shown);
 }

@@ -4,17 +4,19 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::analysis::{UNEQUAL_TIMEOUTS, are_peer_rows, describe_work_beside};
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::metric::{self, Key, Kind, part_of};
-use consensus_bench_data::results::{Better, Metric, NO_OP, ScenarioResult, guarantee_in_words, verdict_of};
+use consensus_bench_data::metric::{self, Key, Kind, Part, part_of};
+use consensus_bench_data::results::{
+    Better, ExactCell, Metric, NO_OP, Ranking, ScenarioResult, guarantee_in_words, verdict_of,
+};
 use consensus_bench_data::scenario::Work;
 use consensus_bench_data::summary::{OUTAGE, fewer_clients};
 use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{
-    Headline, Layout, describe_machine, election_time_out, had_no_leader, is_rising, latency_targets,
-    leaderless_note, read_notes,
+    Headline, describe_machine, election_time_out, had_no_leader, is_rising, latency_targets,
+    leaderless_note, offered_rates, read_notes,
 };
 
-use super::{Board, BoardGroup, board_row, matrix};
+use super::{Board, BoardGroup, board_row, metric_of};
 use crate::charts::ids;
 use crate::material::{Material, Rows};
 
@@ -131,7 +133,7 @@ impl<'a> BoardBuilder<'a> {
     /// Returns the board of a deployment's highest throughput, if that is what its table shows.
     fn deployed_rate(&self, rows: &Rows) -> Option<Board> {
         let machine = describe_machine(rows.shown().find_map(|row| row.scenario.deployment.as_ref())?);
-        let board = self.headline(rows, &Layout::of(&rows.all))?;
+        let board = self.headline(rows)?;
         let is_rate = board.metric.has_quantity_of(metric::THROUGHPUT_PER_S);
         is_rate.then(|| Board { note: format!("Each replica has {machine}."), ..board })
     }
@@ -192,14 +194,13 @@ impl<'a> BoardBuilder<'a> {
     /// Returns a board with the main number of each scenario, unless one of the `ranked` boards already has it.
     pub(super) fn headlines(&self, ranked: &[&Board]) -> Vec<Board> {
         let of_scenario = |rows: &Rows| {
-            let layout = Layout::of(&rows.all);
-            let is_shown = |board: &&Board| {
-                board.scenario == rows.scenario && board.metric.has_quantity_of(&layout.headline.metric)
+            let mut board = self.headline(rows)?;
+            let is_shown = |other: &&Board| {
+                other.scenario == rows.scenario && other.metric.has_quantity_of(&board.metric)
             };
             if ranked.iter().any(is_shown) && !rows.reuses_scenario_name() {
                 return None;
             }
-            let mut board = self.headline(rows, &layout)?;
             board.note = format_offered_rates(rows).map_or_else(String::new, |rate| format!("At {rate}."));
             if board.metric.is(metric::UNAVAILABILITY_NS) {
                 board = self.with_fault_notes(rows, board);
@@ -209,12 +210,20 @@ impl<'a> BoardBuilder<'a> {
         self.scenarios.iter().filter_map(of_scenario).collect()
     }
 
-    fn headline(&self, rows: &Rows, layout: &Layout) -> Option<Board> {
-        let Headline { metric, head } = &layout.headline;
+    /// Returns the board of the main number of each scenario.
+    pub(super) fn by_scenario(&self) -> Vec<Option<Board>> {
+        self.scenarios.iter().map(|rows| self.headline(rows)).collect()
+    }
+
+    fn headline(&self, rows: &Rows) -> Option<Board> {
+        let headline = Headline::of(&rows.all);
+        let Headline { metric, head } = &headline;
         let is_response = metric.quantity().kind == Kind::Response;
         let label = if is_response { format!("response time, {head}") } else { head.clone() };
         self.board_of(rows, metric, &label, ids::COST, |row| {
-            Some((layout.headline_of(row), matrix::headline_of(row, layout)?))
+            let key = headline.key_in(row);
+            let size = key.part().replicas().filter(|&size| Some(size) != metric.part().replicas());
+            Some((key.clone(), (metric_of(row, &key)?, size)))
         })
     }
 
@@ -276,7 +285,7 @@ impl<'a> BoardBuilder<'a> {
     /// Returns the board of all rows that have the metric.
     fn board(&self, rows: &Rows, metric: &Key, label: &str, card: &'static str) -> Option<Board> {
         self.board_of(rows, metric, label, card, |row| {
-            Some((metric.clone(), matrix::metric_or_smallest(row, metric)?))
+            Some((metric.clone(), metric_or_smallest(row, metric)?))
         })
     }
 
@@ -295,7 +304,7 @@ impl<'a> BoardBuilder<'a> {
         for result in rows.shown() {
             let Some((key, (found, size))) = value_of(result) else { continue };
             first.get_or_insert_with(|| found.clone());
-            let ranking = matrix::find_ranking(self.material, result, &key, found.value);
+            let ranking = find_ranking(self.material, result, &key, found.value);
             let row = board_row(result, rows.name_of(result), found, size, ranking);
             match groups.iter_mut().find(|(peer, _)| are_peer_rows(peer, result)) {
                 Some((_, group)) => group.rows.push(row),
@@ -325,9 +334,48 @@ impl<'a> BoardBuilder<'a> {
     }
 }
 
+/// Formats the rate of a row whose main number was measured at a constant rate.
+pub(crate) fn constant_rate(row: &ScenarioResult) -> Option<String> {
+    let is_constant =
+        row.scenario.measured_ramp().is_none() && row.throughput.is_none() && row.breaking_point().is_none();
+    offered_rates(row.measured_intervals()).filter(|_| is_constant)
+}
+
+/// Returns a metric of a result. If the protocol does not support the metric's cluster size, returns the same cost for
+/// its smallest cluster, with that cluster's size.
+fn metric_or_smallest(row: &ScenarioResult, key: &Key) -> Option<(Metric, Option<usize>)> {
+    if let Some(found) = metric_of(row, key) {
+        return Some((found, None));
+    }
+    let Part::Cell { place, load, .. } = key.part() else { return None };
+    let of = |cell: &ExactCell| {
+        let found = cell.metric(key.at(Part::Whole))?;
+        let wanted = Part::Cell { place: place.clone(), replicas: cell.replicas, load: *load };
+        (part_of(row, cell) == wanted).then(|| (found.clone(), Some(cell.replicas)))
+    };
+    row.exact.as_ref()?.cells.iter().find_map(of)
+}
+
+/// Returns the ranking that contains this row with this value. A ranking of a single row says nothing, and is ignored.
+fn find_ranking<'a>(
+    material: &'a Material,
+    result: &ScenarioResult,
+    key: &Key,
+    value: f64,
+) -> Option<&'a Ranking> {
+    let row = result.row_name();
+    material.rankings.iter().find(|ranking| {
+        ranking.metric == key.name()
+            && ranking.places.len() > 1
+            && ranking.scenario == result.scenario.name
+            && ranking.promise == result.promise
+            && ranking.places.iter().any(|place| place.protocol == row && place.value == value)
+    })
+}
+
 /// Formats the rates of a constant load, which may differ between the rows.
 fn format_offered_rates(rows: &Rows) -> Option<String> {
-    let mut rates: Vec<_> = rows.shown().filter_map(matrix::constant_rate).collect();
+    let mut rates: Vec<_> = rows.shown().filter_map(constant_rate).collect();
     rates.sort();
     rates.dedup();
     (!rates.is_empty()).then(|| rates.join(" or "))

@@ -3,13 +3,10 @@
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Metric, NO_OP, Number, NumberKind, Recommendation, ScenarioResult};
 use consensus_bench_data::scenario::{StorageConfig, Work};
-use consensus_bench_data::summary::{OUTAGE, fixed_commands, is_durable, was_cut_short};
+use consensus_bench_data::summary::{OUTAGE, is_durable};
 use consensus_bench_profile::{Owner, ProfiledBuild};
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{
-    Table, distinct, had_no_leader, note_on_power_failures, offered_rates, read_notes, shows_numbers,
-    sustained_text,
-};
+use consensus_bench_table::{Table, distinct, shows_numbers, sustained_text};
 
 use super::steps::next_steps;
 use crate::material::Material;
@@ -19,45 +16,48 @@ const MIN_ANSWERED_COLUMNS: usize = 4;
 
 /// A column of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Measure {
+pub(super) enum Measure {
     Throughput,
     DurableThroughput,
     Sustained,
     Cpu,
     P50,
     P99,
+    Success,
     Memory,
     Pause,
     Outage,
 }
 
 impl Measure {
-    const ALL: [Measure; 9] = [
+    const ALL: [Measure; 10] = [
         Measure::Throughput,
         Measure::DurableThroughput,
         Measure::Sustained,
         Measure::Cpu,
         Measure::P50,
         Measure::P99,
+        Measure::Success,
         Measure::Memory,
         Measure::Pause,
         Measure::Outage,
     ];
 
-    fn key(self) -> &'static Key {
+    pub(super) fn key(self) -> &'static Key {
         match self {
             Measure::Throughput | Measure::DurableThroughput => metric::THROUGHPUT_PER_S,
             Measure::Sustained => metric::SUSTAINABLE_PER_S,
             Measure::Cpu => metric::CPU_NS_PER_COMMIT,
             Measure::P50 => metric::RESPONSE_NS_P50,
             Measure::P99 => metric::RESPONSE_NS_P99,
+            Measure::Success => metric::SUCCESS_RATIO,
             Measure::Memory => metric::SETTLED_HEAP_BYTES,
             Measure::Pause => metric::LONGEST_PAUSE_NS,
             Measure::Outage => &OUTAGE,
         }
     }
 
-    fn head(self) -> &'static str {
+    pub(super) fn head(self) -> &'static str {
         match self {
             Measure::DurableThroughput => "with TCP and log",
             Measure::Outage => "outage",
@@ -76,7 +76,7 @@ impl Measure {
             }
             Measure::DurableThroughput => (is_fixed && is_durable(row)).then_some(0),
             Measure::Sustained | Measure::Memory | Measure::Pause => Some(is_durable(row).into()),
-            Measure::P50 | Measure::P99 => {
+            Measure::P50 | Measure::P99 | Measure::Success => {
                 let is_load = matches!(work, Work::Load | Work::Latency | Work::Resources);
                 let is_constant = row.scenario.phases.iter().all(|phase| phase.ramp.is_none());
                 (is_load && is_constant).then_some(u8::from(*work != Work::Load))
@@ -88,23 +88,23 @@ impl Measure {
 
 /// A number of the table, with the row that it comes from.
 #[derive(Clone, Debug)]
-struct Entry<'a> {
+pub(super) struct Entry<'a> {
     measure: Measure,
-    number: Number,
-    row: &'a ScenarioResult,
+    pub(super) number: Number,
+    pub(super) row: &'a ScenarioResult,
     /// The harness's share of a CPU time, if the row's own run has profiled it.
-    of_harness: Option<f64>,
+    pub(super) of_harness: Option<f64>,
 }
 
 impl Entry<'_> {
-    fn is_disturbed(&self) -> bool {
+    pub(super) fn is_disturbed(&self) -> bool {
         self.number.kind != NumberKind::Absent && self.row.is_disturbed_in(&self.number.metric)
     }
 
     fn text(&self) -> String {
         let text = match self.measure {
             Measure::Throughput | Measure::DurableThroughput => {
-                // The heading has the unit, and the legend says what the range is.
+                // The heading has the unit.
                 let metric = Metric { unit: "1".into(), ..self.number.metric.clone() };
                 let rate = Number { metric, ..self.number.clone() };
                 match rate.metric.lower.zip(rate.metric.upper).filter(|_| !rate.is_wide()) {
@@ -116,7 +116,8 @@ impl Entry<'_> {
                 }
             }
             Measure::Sustained => sustained_text(self.row).unwrap_or_default(),
-            _ => self.number.short_text(),
+            Measure::Success => self.number.value_text(),
+            _ => Number { success: None, ..self.number.clone() }.short_text(),
         };
         let text =
             self.of_harness.iter().fold(text, |text, share| format!("{text} ({:.0} %)", 100.0 * share));
@@ -140,9 +141,9 @@ pub struct Family<'a> {
     pub name: &'a str,
     /// The protocol.
     pub protocol: &'a str,
-    entries: Vec<Entry<'a>>,
+    pub(super) entries: Vec<Entry<'a>>,
     /// The result of `no-op` in the scenario that the response times come from.
-    floor: Option<&'a ScenarioResult>,
+    pub(super) floor: Option<&'a ScenarioResult>,
     /// The change that is worth trying first, if there is one.
     pub steps: Vec<&'a Recommendation>,
 }
@@ -186,14 +187,14 @@ impl<'a> Family<'a> {
         Family { name: &first.family, protocol: &first.protocol, entries, floor, steps }
     }
 
-    fn entry(&self, measure: Measure) -> Option<&Entry<'a>> {
+    pub(super) fn entry(&self, measure: Measure) -> Option<&Entry<'a>> {
         self.entries.iter().find(|entry| entry.measure == measure)
     }
 
     /// Returns whether the protocol has numbers in enough columns to be more informative than the tables of single
     /// scenarios.
     pub(crate) fn is_answered(&self) -> bool {
-        self.entries.len() >= MIN_ANSWERED_COLUMNS
+        self.entries.iter().filter(|entry| entry.measure != Measure::Success).count() >= MIN_ANSWERED_COLUMNS
     }
 
     /// Returns whether the protocol has a throughput from fixed work in memory.
@@ -202,9 +203,12 @@ impl<'a> Family<'a> {
     }
 }
 
-/// Returns the table with the columns that were measured, and a legend of at most three lines.
-pub(crate) fn family_table(families: &[Family]) -> (Table, String) {
-    let is_measured = |measure: &Measure| families.iter().any(|family| family.entry(*measure).is_some());
+/// Returns the table with the columns that were measured. If requests got no answer, their success follows the times.
+pub(crate) fn family_table(families: &[Family]) -> Table {
+    let is_measured = |measure: &Measure| {
+        let mut entries = families.iter().filter_map(|family| family.entry(*measure));
+        entries.any(|entry| *measure != Measure::Success || entry.number.metric.value < 1.0)
+    };
     let measures: Vec<_> = Measure::ALL.into_iter().filter(is_measured).collect();
     let heads = ["protocol", "family"].into_iter().chain(measures.iter().map(|measure| measure.head()));
     let mut table =
@@ -214,107 +218,5 @@ pub(crate) fn family_table(families: &[Family]) -> (Table, String) {
         let names = [family.protocol, family.name].map(String::from);
         table.add_row_of(Some(family.protocol), names.into_iter().chain(cells));
     }
-    let lines = [describe_throughput(families), describe_others(families), describe_exceptions(families)];
-    let lines = lines.into_iter().filter(|sentences| !sentences.is_empty());
-    (table, lines.map(|sentences| sentences.join(". ") + ".").collect::<Vec<_>>().join("\n"))
-}
-
-fn entries<'a>(families: &'a [Family], measure: Measure) -> impl Iterator<Item = &'a Entry<'a>> {
-    families.iter().filter_map(move |family| family.entry(measure))
-}
-
-/// Returns the distinct texts that `text` gives for the rows of a column, or `None` if there are none.
-fn conditions(
-    families: &[Family],
-    measure: Measure,
-    text: fn(&ScenarioResult) -> Option<String>,
-) -> Option<String> {
-    let texts: Vec<_> = entries(families, measure).filter_map(|entry| text(entry.row)).collect();
-    Some(distinct(texts.iter().map(String::as_str)).join(" or ")).filter(|texts| !texts.is_empty())
-}
-
-fn describe_throughput(families: &[Family]) -> Vec<String> {
-    let work = |measure| {
-        conditions(families, measure, |row| {
-            let Work::FixedWork(work) = row.scenario.work else { return None };
-            let commands = quantity::count(fixed_commands(work) as f64);
-            Some(format!("{commands} commands, {} in flight", row.scenario.clients))
-        })
-    };
-    let works = [
-        work(Measure::Throughput),
-        work(Measure::DurableThroughput).map(|work| format!("with TCP and log {work}")),
-    ];
-    let works = works.into_iter().flatten().collect::<Vec<_>>().join("; ");
-    let target =
-        conditions(families, Measure::Sustained, |row| Some(row.scenario.target.response_p99_ms.to_string()));
-    let sentences = [
-        (!works.is_empty()).then(|| format!("Commits/s (any range spans its rounds): {works}")),
-        target.map(|ms| format!("Sustained: with p99 ≤ {ms} ms")),
-    ];
-    sentences.into_iter().flatten().collect()
-}
-
-fn describe_others(families: &[Family]) -> Vec<String> {
-    let rate = conditions(families, Measure::P50, |row| offered_rates(row.measured_intervals()));
-    let floors: Vec<String> = [Measure::P50, Measure::P99]
-        .into_iter()
-        .filter_map(|measure| {
-            let number = families.iter().find_map(|family| family.floor?.number(measure.key()))?;
-            Some(format!("{} {}", measure.head(), number.short_text()))
-        })
-        .collect();
-    let floor = if floors.is_empty() { String::new() } else { format!(" ({NO_OP}: {})", floors.join(", ")) };
-    let intervals: Vec<String> = entries(families, Measure::Pause)
-        .filter_map(|entry| {
-            let ScenarioResult { protocol, record, family, .. } = entry.row;
-            // An adapter may have a fixed interval.
-            let has_log = ["raft", "paxos", "byzantine"].contains(&family.as_str());
-            let fixed = (has_log && !record.lived_once).then_some("interval of compaction");
-            Some(format!("{protocol}'s {}", record.compacted_by.as_deref().or(fixed)?))
-        })
-        .collect();
-    let follow = if intervals.is_empty() {
-        String::new()
-    } else {
-        format!("; they follow {}", intervals.join(" and "))
-    };
-    let life =
-        conditions(families, Measure::Pause, |row| Some(row.number(metric::LIFE_COMMANDS)?.value_text()));
-    let outage = match entries(families, Measure::Outage).any(|entry| had_no_leader(entry.row)) {
-        true => "Outage after a crash of the leader, or else of replica 0",
-        false => "Outage after the leader's crash",
-    };
-    let sentences = [
-        entries(families, Measure::Cpu)
-            .find_map(|entry| entry.of_harness)
-            .map(|_| "CPU/commit (the harness's share)".into()),
-        rate.map(|rate| format!("p50 and p99 at {rate}{floor}")),
-        life.map(|commands| format!("Memory and pause in {commands} commands{follow}")),
-        entries(families, Measure::Outage).next().map(|_| outage.into()),
-    ];
-    sentences.into_iter().flatten().collect()
-}
-
-/// Returns the sentences on protocols whose work differs from that of the others, and on the star.
-fn describe_exceptions(families: &[Family]) -> Vec<String> {
-    let all = || families.iter().flat_map(|family| &family.entries);
-    let gossip = families.iter().filter(|family| family.name == "gossip");
-    let gossip = gossip.map(|family| family.protocol).collect::<Vec<_>>().join(", ");
-    let has_durable = entries(families, Measure::DurableThroughput).next().is_some();
-    let cut_short =
-        distinct(all().filter(|entry| was_cut_short(entry.row)).map(|entry| entry.row.protocol.as_str()));
-    let others = [
-        (has_durable && !gossip.is_empty()).then(|| format!("{gossip}: no log")),
-        (!cut_short.is_empty())
-            .then(|| format!("{}: fewer commands, for lack of time", cut_short.join(", "))),
-        all().any(|entry| entry.number.recurs).then(|| "recurring: the longest of several stops".into()),
-        all().any(Entry::is_disturbed).then(|| "*: other programs delayed it".into()),
-    ];
-    let rows: Vec<_> = families.iter().filter_map(|family| Some(family.entries.first()?.row)).collect();
-    read_notes(&rows)
-        .into_iter()
-        .chain(note_on_power_failures(&rows))
-        .chain(others.into_iter().flatten())
-        .collect()
+    table
 }

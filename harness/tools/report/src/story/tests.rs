@@ -2,7 +2,6 @@
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Bottleneck, Resource, RunResults, ScenarioResult, Severity};
-use consensus_bench_data::threshold::ThresholdOutcome;
 
 use super::*;
 use crate::samples;
@@ -18,6 +17,7 @@ fn row(protocol: &str, value: f64, place: Option<usize>, ratio: Option<(f64, f64
         name: protocol.into(),
         place,
         metric: metric(value),
+        is_tied: false,
         kind: NumberKind::Measured,
         shown: quantity::count(value),
         ratio: ratio.map(|(value, lower, upper)| Ratio {
@@ -77,12 +77,11 @@ fn unsafe_rows_are_withheld_and_disturbed_rows_marked() {
     let first = run.results[0].protocol.clone();
     let second = run.results[1].protocol.clone();
     let story = RunSummary::of(&material);
-    let cell = |protocol: &str| {
-        let row = story.matrix.rows.iter().find(|(name, _)| name == protocol).unwrap();
-        row.1[0].clone()
-    };
-    assert!(cell(&first).is_unsafe && cell(&first).text == "broke its promise");
-    assert_eq!(cell(&second).disturbed, ["a noisy neighbour"]);
+    let table = all_results(&material);
+    let line =
+        |protocol: &str| table.split("<tr").find(|line| line.contains(&format!("=\"{protocol}\""))).unwrap();
+    assert!(line(&first).contains("class=\"bad\">✗ broke its promise"), "{table}");
+    assert!(line(&second).contains("title=\"a noisy neighbour\""), "{table}");
     let reported = story.protocols.iter().find(|one| one.protocol == first).unwrap();
     assert!(reported.unsafe_in[0].contains("two orders"));
 }
@@ -105,7 +104,7 @@ fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
     let material = material_with(results);
     let story = RunSummary::of(&material);
     assert_eq!(story.protocols[0].unsafe_in, [""; 0]);
-    assert_eq!(story.matrix.rows[0].1[0].text, "lost, as documented");
+    assert!(all_results(&material).contains(">lost, as documented<"));
     assert!(documented_losses(&material, "redis")[0].contains("as documented: https://redis.io/"));
 }
 
@@ -207,6 +206,10 @@ fn low_success_ratio_alone_misses_the_latency_target() {
     assert_eq!(judged(0.985, [0.97, 0.995]).met, Some(ThresholdOutcome::Unknown));
     assert_eq!(judged(1.0, [1.0, 1.0]).met, Some(ThresholdOutcome::Yes));
     assert_eq!(judged(0.0, [0.0, 0.0]).met, Some(ThresholdOutcome::No));
+}
+
+fn all_results(material: &Material) -> String {
+    crate::overview::all_results(material, &RunSummary::of(material), &Default::default()).into_string()
 }
 
 fn sample_results(scenario: &str) -> Vec<ScenarioResult> {

@@ -68,10 +68,50 @@ fn the_summary_is_one_table_with_a_short_legend() {
     assert_eq!(cells[2..5], ["410k (390k to 430k)", "80.0k to 190k", "2.31 µs"], "{shown}");
     assert_eq!(cells[7..9], ["13.0 MB", "7.00 ms"], "{shown}");
     assert_eq!(cells.len(), 2 + 8, "{shown}");
-    let legend = family_table(&families(&with_fixed_work(|_| ()))).1;
-    assert!(legend.contains("300k commands, 256 in flight") && shown.contains("300k commands"), "{shown}");
-    assert!(legend.contains("they follow raft-rs's interval of compaction"), "{legend}");
-    assert!(legend.lines().count() <= 3 && legend.chars().count() < 3 * FAMILY_TABLE_WIDTH, "{legend}");
+    let legend: Vec<_> =
+        shown.lines().skip(3).take_while(|line| !line.is_empty() && !line.contains(['✓', '?'])).collect();
+    assert!(legend.len() <= 3 && !legend.concat().contains(':'), "{shown}");
+    assert!(legend[0].starts_with(" Rates were measured with 256 requests in flight"), "{shown}");
+}
+
+#[test]
+fn the_page_has_the_other_conditions_and_names_only_recorded_compactions() {
+    let page = crate::page::page(&with_fixed_work(|_| ()));
+    assert!(page.contains("those of 300k commands") && page.contains("those of 400k commands"));
+    assert!(!page.contains("They follow") && !page.contains("interval of compaction"));
+    let page =
+        crate::page::page(&with_fixed_work(|row| row.record.compacted_by = Some("kept_entries=9".into())));
+    assert!(page.contains("They follow raft-rs's kept_entries=9."));
+}
+
+#[test]
+fn the_legend_keeps_to_three_lines_with_every_caveat() {
+    let material = with_fixed_work(|row| {
+        row.disturbed.push("busy".into());
+        row.settings.insert("read_percent".into(), 50.0);
+    });
+    for columns in [60, 80, 120] {
+        let legend = short_legend(&families(&material), columns);
+        assert!(legend.len() <= 3 && legend.concat().ends_with("conditions."), "{legend:?}");
+    }
+    assert!(short_legend(&families(&material), 120).concat().contains("50 %"));
+}
+
+#[test]
+fn success_stands_once_beside_the_percentiles() {
+    let mut material = with_fixed_work(|_| ());
+    assert!(!summary(&material, false).contains("  success"));
+    for one in material.runs[0].results.iter_mut().flat_map(|row| &mut row.metrics) {
+        if one.key == metric::SUCCESS_RATIO {
+            one.value = 0.97;
+        }
+    }
+    let shown = summary(&material, false);
+    assert_eq!(
+        cells_of_raft_rs(&shown).iter().filter(|cell| cell.contains("97 %")).collect::<Vec<_>>(),
+        [&"97 %"],
+        "{shown}"
+    );
 }
 
 #[test]
