@@ -1,5 +1,5 @@
 //! Counts the instructions of every routine with callgrind: `cargo bench -p consensus-bench-instructions`.
-//! docs/reference/tiers.md describes the counts, and `consensus-bench gate` compares them.
+//! `consensus-bench gate` compares the counts, as docs/reference/verdicts.md#counts describes.
 
 #![expect(missing_docs, reason = "gungraun's macros write no documents")]
 

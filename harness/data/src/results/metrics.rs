@@ -1,5 +1,5 @@
 //! The declarations of all quantities, one per line: the constant for its key, the name, the unit, the better
-//! direction, and the class in real time. docs/reference/metrics.md defines each quantity.
+//! direction, and the class in real time. docs/reference/metrics.md defines those that users read.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
