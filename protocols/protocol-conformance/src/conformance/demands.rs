@@ -1,4 +1,4 @@
-//! The requirement of each check, as text. The tables in `checks.md` are the only source, so that the reference page
+//! The requirement of each check, as text. The tables in `checks.md` are the only source, so that the documentation
 //! and failure messages cannot differ.
 
 const PAGE: &str = include_str!("checks.md");

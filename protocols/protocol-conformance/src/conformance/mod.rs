@@ -1,10 +1,9 @@
 //! The checks that every adapter must pass, and the parts from which an adapter can build tests of its own.
 //! [`Checks::of`](crate::Checks::of) selects the checks for a protocol, from the lists in [`listed`].
 //!
-//! Cluster sizes, tolerated faults, tunables and floors come from the protocol's descriptor. A check is not tried if the
-//! descriptor rules it out, or if it needs virtual time and the protocol has none.
+//! Cluster sizes, tolerated faults, tunables and floors come from the protocol's descriptor.
 //!
-//! `checks.md` has a row for each check. The row states the requirement, with which the check's failure message begins.
+#![doc = include_str!("checks.md")]
 #![allow(
     missing_docs,
     clippy::unwrap_used,
