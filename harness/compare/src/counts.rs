@@ -2,6 +2,18 @@
 //! gets another history, as if it had another seed. So a count that differs is only a suspect. It has changed if fresh
 //! seeds confirm the difference, and if the difference is large enough to matter. It has passed if the seeds rule out a loss
 //! that matters, and is inconclusive otherwise.
+//!
+//! Seed 0, the plain seed, runs a workload as it is written. The others delay its start and add jitter, so
+//! that the phase of a timer and the order of peers stop deciding the counts. All seeds are fixed, so a
+//! comparison repeats. A workload whose counts are equal under two seeds is done. Otherwise some seeds choose
+//! the suspects, and only further ones can confirm them, by the t value of the differences seed by seed.
+//!
+//! # Limits
+//!
+//! - A cost is not seen if neither of the first two seeds shows any difference.
+//! - Against a side without seeds, even a much longer outage can be inconclusive.
+//! - A user's scenario gets neither the jitter nor the delayed start, so a timer's phase can move its counts
+//!   under every seed. The first timer of a restarted replica can do the same in the workload `restart`.
 
 pub mod forked_runs;
 pub mod side;

@@ -1,5 +1,9 @@
 //! Counts the instructions of workloads under callgrind, and judges them. They show changes of one per cent, which a clock
 //! cannot, and callgrind knows the function.
+//!
+//! Callgrind is slow, so the plain seed alone chooses the suspects, and only a few of them get further seeds.
+//! Instructions show neither waiting, cache effects nor real cryptography, so equal instructions shorten a
+//! timing and never replace it.
 
 mod kept;
 mod row;

@@ -2,6 +2,11 @@
 //!
 //! The child may be the program of a baseline or of another commit, so these requests and their answers are a stored
 //! format: they gain optional fields and new requests, and never change. A request is sent once, in one form.
+//!
+//! `benches/tests/it/requests.jsonl` holds those of the oldest base that must keep working. The output of
+//! `list` and `run` with `--format json` is such a format too, because the gate reads it from its base. A row
+//! that the base refuses is excused, and one that only the head refuses has failed. A base that refuses the
+//! benchmark `commit` is unusable.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -1,5 +1,11 @@
 //! Wraps a protocol so that its simulated clusters run on the machines of a deployment. Scenarios, the tuner and trials
 //! of advice then all simulate a job's protocol on the same machines.
+//!
+//! A replica's steps run on one core. With n cores, the costs of bytes, signatures and MACs are divided by n,
+//! which is the best that further threads could achieve. Clients have no network card and no CPU, which
+//! favours protocols whose clients send to every replica. Neither the bandwidth of disks, the headers of TCP
+//! nor the kernel's CPU time is modelled. A card may stay partly idle although bandwidth is the limit, as
+//! when proposers take turns.
 
 use std::any::Any;
 use std::sync::Arc;

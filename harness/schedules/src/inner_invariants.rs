@@ -2,6 +2,10 @@
 //!
 //! A replica shows its state only at the end of a round. A follower may acknowledge an entry and lose it to a later
 //! leader within one round, so a follower that has entered a later term counts as having had every entry.
+//!
+//! An entry counts once it is in a replica's memory, so a missing flush shows only in a crash. The quorum is
+//! not checked in a round that changes the voters. Only the end of a log is read again, so an entry that is
+//! overwritten before unchanged ones shows only when it is applied.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,9 @@
 //! Runs seeded schedules of faults in virtual time, and checks the protocol's guarantees after each. A schedule that violates a
 //! guarantee is shrunk, written to a file, and explained. `explore`, the gate and the tests of an adapter all call this engine.
 //!
+//! The simulator orders timers and other inputs by their exact times, so only tests in real time cover bugs
+//! that need a message and a timer in the same round.
+//!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`, and tests `protocol_conformance`.
 
 mod case;

@@ -1,5 +1,7 @@
 //! Checks that a protocol is deterministic for a given seed. A protocol that is not can be neither replayed nor
 //! counted, so its author needs to know this first.
+//!
+//! Only a few schedules are repeated, so a difference that only rare ones show can pass.
 
 use consensus_bench_common::named::NamedProtocol;
 use protocol_core::simulation::Trace;

@@ -1,5 +1,8 @@
 //! The states of the cluster at the faults of a finding. They let a later build report that the schedule no longer
 //! tests the same situation.
+//!
+//! A change that leaves these states alone can make a schedule harmless too, and a file without them is not
+//! compared.
 
 use std::fmt;
 

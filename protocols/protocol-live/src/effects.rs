@@ -3,6 +3,10 @@
 //!
 //! Each check needs something to happen that the fault forbids. A busy machine only delays things, so it can't raise an
 //! alarm.
+//!
+//! Only the links as a whole are checked, so a fault on one idle link passes. If commands bypass the proxy
+//! while heartbeats go through it, only a cut that should stop commands shows this. Delays, partial losses
+//! and cuts of only the answers are then trusted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

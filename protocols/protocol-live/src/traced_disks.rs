@@ -1,6 +1,10 @@
 //! Disk faults for servers. During a fault, a tracer is attached to the server's process and delays or fails its flush
 //! system calls, or its writes to files that were opened with `O_SYNC` or `O_DSYNC`. At all other times nothing is
 //! attached.
+//!
+//! The data of a failed flush stays in the page cache, so a loss that needs a power failure goes undetected.
+//! `RWF_DSYNC`, io_uring and files that are opened during the fault are not intercepted. If a server both
+//! flushes and writes synchronously, the fault affects the more frequent kind.
 
 mod between_calls;
 

@@ -1,5 +1,8 @@
 //! Measures CPU time by replay. A child that answers one frame at a time spends much of its CPU time on the pipe and on
 //! waking up. A second child that receives the same frames as a stream does the same work without that cost.
+//!
+//! The time includes the decoding of frames, but not the harness's network and log. A recording has a limited
+//! size, and later parts of a run have no CPU time.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;

@@ -1,4 +1,8 @@
 //! Names what differs between the settings, the builds and the machines of two sides, because any of it may explain a change.
+//!
+//! A different harness is named too, because its gain could be taken for the library's, or hide a loss. The
+//! harness also chooses which requests of a scenario in virtual time count, so a change of such a count is
+//! then inconclusive.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,9 @@
 //! Runs the sides of a round at the same time on one core. The kernel then alternates between them every few
 //! milliseconds, so a change of the core's speed affects all of them equally (Bulej et al., "Duet Benchmarking", ICPE
 //! 2020).
+//!
+//! Waits for the core are left out of the throughput. The sides take turns instead under a single client or
+//! an open loop, and if their clusters have slow links, a real disk or processes of their own.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

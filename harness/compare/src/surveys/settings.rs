@@ -1,5 +1,8 @@
 //! Chooses the settings under which a few workloads are counted again. They follow from the tunables that an adapter declares,
 //! because a library has code that only some setting reaches.
+//!
+//! Such a row is counted and not timed. Nobody has tuned its setting for the workload, so if the sides behave
+//! differently there, a loss blocks only if the cost doubles.
 
 use crate::counts::side::SURVEY_TIMEOUT;
 use crate::request::{ChildRequest, WorkloadsRequest};

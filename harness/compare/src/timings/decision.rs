@@ -3,6 +3,9 @@
 //!
 //! Every comparison is screened with a few rounds. A suspect then gets fresh rounds, because the rounds that selected
 //! it can't also confirm it.
+//!
+//! A value is worse if it exceeds its tolerance, and is significant after Holm's correction over the
+//! suspects. It has passed if its whole interval is below the tolerance, and is inconclusive otherwise.
 
 use std::collections::BTreeMap;
 

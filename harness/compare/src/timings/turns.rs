@@ -4,6 +4,8 @@
 //! A child performs a normal run, but waits before each block until it is told to continue. Its CPU time, memory and
 //! allocations therefore include nothing of the other protocols. The only remaining interference is the heartbeats of
 //! waiting clusters.
+//!
+//! A cluster with a backlog keeps its turn.
 
 use std::path::Path;
 

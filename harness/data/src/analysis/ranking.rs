@@ -1,4 +1,11 @@
 //! Ranks protocols by every metric that has a better direction, and finds those that do not differ significantly.
+//!
+//! # Biases
+//!
+//! - Protocols that are not interleaved meet different noise.
+//! - Neighbouring blocks are not fully independent, so intervals are too narrow.
+//! - A ratio of the blocks' quantiles weighs all blocks equally, whereas a phase's quantile weighs all
+//!   requests equally.
 
 use consensus_bench_stats as stats;
 

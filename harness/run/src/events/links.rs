@@ -1,5 +1,8 @@
 //! Combines concurrent link faults. A cluster keeps one condition per link, which the next fault replaces, and it can
 //! only heal all cuts at once. It is therefore always given the sum of the faults in force.
+//!
+//! The remaining cuts are injected again after each heal. Between processes those links are open for some
+//! milliseconds, which are not judged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! Carries out an operator's [`Procedure`]s on a cluster under load, while the timeline's faults begin and end.
+//!
+//! A new member was removed right after the cluster's start, so its log is short but not empty. The state is
+//! incompressible and never changes. A snapshot is one message and one log record, which the replica's own
+//! thread copies. In virtual time that copy is free.
 
 use std::time::Duration;
 

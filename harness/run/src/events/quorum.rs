@@ -3,6 +3,11 @@
 //! A replica needs a quorum of replicas that got the command and answered it between the request and the
 //! acknowledgement. Messages may be forwarded by any replica, take only the delays that faults add, and wait for a link
 //! or a receiver as long as needed. If there was no quorum even so, the acknowledgement is false, whatever happened to the command later.
+//!
+//! A server that gives up on its quorum and acknowledges anyway is exposed only by a fault that outlasts its
+//! wait. Reads that a leader serves are checked for linearizability instead, because it may hold a lease.
+//! Where clients collect several answers, an acknowledgement is false only if no quorum could take part
+//! anywhere.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,10 @@
 //! Runs the faults of one cycle on their timeline. Each fault begins and ends when it is due, whatever else the runner
 //! is waiting for.
+//!
+//! The order of events in a file has no meaning. A replica has at most one fault of each sort: down, paused,
+//! Byzantine, or with a disk that stalls or fails. A second one waits for another replica and then lasts its
+//! full time, and one that never finds a replica is reported as left out. In real time, injecting a fault can
+//! delay the next event.
 
 use std::time::Duration;
 

@@ -3,6 +3,9 @@
 //! A single timing cannot distinguish a pause from the machine's noise. Virtual time repeats exactly, so the same life
 //! runs three times, and the minimum of each slice is the protocol's own time. A protocol without virtual time runs one
 //! life in real time.
+//!
+//! Times include the simulator's. What a library expires by time holds the commands of the simulated rate,
+//! and would hold more at a higher one.
 
 mod noise;
 mod numbers;

@@ -1,4 +1,8 @@
 //! Computes metrics from records. A phase's confidence intervals come from its blocks of time.
+//!
+//! Single requests are never resampled, because neighbours share a queue. An interval covers only the
+//! variation within the run, and not that between builds or days. Under a ramp it shows how much the metric
+//! depends on the rate.
 
 mod changes;
 mod conduct;

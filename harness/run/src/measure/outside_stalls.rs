@@ -1,5 +1,9 @@
 //! Computes response times without machine stalls, the share of requests that were excluded, and whether the remaining
 //! numbers are reliable.
+//!
+//! A request is excluded only if stalls may account for more than half of its response time, so one that is
+//! slow for its own reasons stays. Stalls can therefore still make up half of an included time, and tails of
+//! milliseconds are overestimated on a busy machine.
 
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::{Metric, left_out, may_leave_out};

@@ -3,6 +3,9 @@
 //!
 //! The work is done in short turns, which alternate with those of the scenario's other protocols. A slow period of the
 //! machine therefore slows them all. The turns are grouped into rounds, whose range shows how much the rate varied.
+//!
+//! The loop has no latency target, and its clients run on the cluster's thread. A protocol whose cost grows
+//! with its age has a lower throughput in more work.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! Runs closed loops for combinations of cluster size and client count.
+//!
+//! Unless a combination's rounds are spread over several passes, its interval misses noise that lasts for
+//! minutes. At low client counts, batching makes throughput grow faster than the Universal Scalability Law
+//! allows, which shows as a poor fit.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,8 @@
 //! Computes a phase's resource metrics from its samples.
+//!
+//! The growth of memory includes logs in memory and the records of the safety check. Its interval is too
+//! narrow if memory grows in a few large steps. In the machine's share, I/O wait counts as idle, and stolen
+//! time as busy.
 
 use std::collections::BTreeSet;
 

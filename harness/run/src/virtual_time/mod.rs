@@ -1,4 +1,7 @@
 //! Runs in virtual time, which are the same on every machine.
+//!
+//! Counts of allocations include the simulator's work in place of the driver's. Longer runs have slightly
+//! fewer per commit, and another version of the standard library may change them.
 
 pub(crate) mod churn;
 mod clients;

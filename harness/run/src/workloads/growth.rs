@@ -3,6 +3,10 @@
 //! When the size grows fourfold, a constant cost per unit stays, a logarithmic one rises by about a quarter, and a linear one
 //! grows fourfold too. A cost *grows* if it more than doubles in the last step. The first step does not decide, because fixed
 //! costs hide growth there.
+//!
+//! A linear cost is thus found only once it has about two thirds of the whole cost at the largest size. A
+//! protocol that compacts its log sends a snapshot instead of a long backlog, so its cost per write falls. A
+//! run can be stopped only between two steps of its replicas.
 
 use std::collections::BTreeMap;
 

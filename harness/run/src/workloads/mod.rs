@@ -2,6 +2,9 @@
 //! messages and records encoded, and spends most of its time on one path through a library.
 //!
 //! The exact tier, callgrind, paired comparisons and Criterion all run workloads through [`Workload::measure_under`].
+//!
+//! Counts come from a second run, so they lack what a process allocates only once. A sleep or a blocking call
+//! takes neither CPU time nor virtual time, so no workload shows it.
 
 pub mod growth;
 mod paths;

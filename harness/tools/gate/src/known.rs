@@ -2,6 +2,9 @@
 //!
 //! A change of timing moves an old bug to other seeds, so single seeds prove nothing. A change is blamed if clearly more
 //! seeds fail with it, or if it shows a kind of violation that the base does not show in many more seeds.
+//!
+//! A kind is a guarantee, or the line at which a replica panics. A rare new bug of the same kind as a
+//! frequent old one therefore passes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

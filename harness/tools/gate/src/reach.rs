@@ -1,5 +1,10 @@
 //! Finds the protocols that a change can reach, from cargo's dependency graphs of both commits. If in doubt, it assumes
 //! that the change reaches all.
+//!
+//! A changed package reaches the protocols whose adapters are built from it. The harness, the contract, the
+//! list of protocols and any file of unknown effect reach all. Replica programs and servers are reached by
+//! every change of code, because nothing shows which files they read. What a build script reads from another
+//! package's folder is not seen.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,6 @@
 //! Finds the functions that explain why a cost grew between two profiles.
+//!
+//! The compiler may merge functions with identical code, which are then named as one of them.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

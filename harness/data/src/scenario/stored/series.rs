@@ -1,4 +1,8 @@
 //! The series of events and sizes that are inferred from a scenario's name or from an empty list.
+//!
+//! A scenario of faults without events runs the measurement that its name refers to, such as `members` or
+//! `joining_50mb`, and otherwise all disk faults. One of the kind `resources` without phases, named like
+//! `groups_500`, runs groups.
 
 use crate::scenario::{Scenario, Work, disk_faults, joining_events, member_changes};
 

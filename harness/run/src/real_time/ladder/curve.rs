@@ -1,4 +1,8 @@
 //! The results of a ladder: the curve, the highest sustainable rate, and the CPU time at saturation.
+//!
+//! A point of the curve is the median of its probes. Its percentiles include stalls of the machine, and a
+//! probe of fewer than some hundred requests understates p99. If requests queued mostly in the generator, the
+//! highest rate is only a lower bound.
 
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric, ScenarioResult};

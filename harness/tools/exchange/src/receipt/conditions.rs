@@ -1,4 +1,6 @@
 //! Names the conditions in which the run of a receipt differs from the same run on another machine.
+//!
+//! A restriction by `taskset` is not detected.
 
 use std::collections::BTreeSet;
 

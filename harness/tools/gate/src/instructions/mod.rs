@@ -4,6 +4,10 @@
 //! The tier runs the programs of both sides under callgrind. In this repository it counts the package
 //! `consensus-bench-instructions` for the commits instead, which includes the hot paths, unless the change reaches only
 //! some protocols.
+//!
+//! Counts depend on the compiler, the C library and the CPU, so the reference is measured on the base, or
+//! stored for each machine. The counted commits have one seed, and so get no verdict if the sides behave
+//! differently in any workload.
 
 mod layout;
 mod program;

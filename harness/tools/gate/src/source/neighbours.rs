@@ -1,5 +1,8 @@
 //! Path dependencies that lie outside the repository. A commit names them relative to its own folder, so its checkout
 //! needs links to them.
+//!
+//! Both sides get the present files of such a dependency. One with an absolute path into the working tree is
+//! refused, because the base would then be built from the head's sources.
 
 use std::path::Path;
 

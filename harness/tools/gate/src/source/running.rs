@@ -3,6 +3,8 @@
 //!
 //! Cargo tells changed files by their times alone. So it misses a file whose time was set back, and it takes the artifacts of
 //! another checkout in the same target directory for its own.
+//!
+//! Without a base, the gate cannot see that another checkout has done so.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;

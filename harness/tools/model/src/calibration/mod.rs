@@ -1,5 +1,12 @@
 //! Measures the cost model: the CPU cost of each protocol's work on this machine, and the delays added by the machine's
 //! threads, links and disk. Virtual time reads the model from `baselines/<machine>/costs.json`.
+//!
+//! The model leaves out:
+//!
+//! - cold caches after the first round that follows a sleep, page faults and the growth of memory;
+//! - the CPU time of the threads for logs and delayed links, and the resolution of tokio's timers;
+//! - the longest 2 % of the delays of timers, links and flushes, which other programs cause;
+//! - flushes that delay each other more than during the calibration, and the slower flushes of an idle disk.
 
 mod machine_times;
 mod own_steps;

@@ -1,5 +1,8 @@
 //! Tests whether a number depends on the benchmark's parameters rather than on the system. A job is run again with each
 //! knob doubled, and every number that follows a knob (changes with it) is marked in the job's result.
+//!
+//! The test misses a dependency that needs more than a doubling, such as a compaction that neither run
+//! reaches.
 
 mod knobs;
 

@@ -1,4 +1,7 @@
 //! Adapts a tunable to a latency target while the cluster runs, and compares the result with fixed values.
+//!
+//! Only one tunable moves at a time, and only some of its values run, so a target that is barely missed may
+//! still be reachable.
 
 mod controller;
 mod course;

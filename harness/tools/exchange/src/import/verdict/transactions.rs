@@ -1,4 +1,13 @@
 //! Transactions that append to lists and read them.
+//!
+//! Each level also prohibits what the levels above it do.
+//!
+//! | level | what it prohibits |
+//! |---|---|
+//! | read committed | impossible reads, and cycles of write-write and write-read dependencies (G0, G1) |
+//! | snapshot isolation | lost updates, and cycles that never have two anti-dependencies in a row |
+//! | serializable | any cycle of dependencies and anti-dependencies |
+//! | strict serializable | any cycle once the order in real time is added |
 
 use std::collections::BTreeSet;
 
