@@ -176,12 +176,12 @@ mod tests {
     }
 
     #[test]
-    fn every_bug_is_listed_in_the_track_record() {
+    fn every_bug_is_listed_with_its_verdict() {
         let bugs = Change::bugs(&root()).unwrap();
-        let record = fs::read_to_string(root().join("docs/evidence/track-record.md")).unwrap();
+        let record = fs::read_to_string(root().join(FOLDER).join("README.md")).unwrap();
         assert!(bugs.len() >= 24);
         for bug in bugs {
-            assert!(record.contains(&format!("(../../ci/planted/bugs/{}.toml)", bug.name)), "{}", bug.name);
+            assert!(record.contains(&format!("(bugs/{}.toml)", bug.name)), "{}", bug.name);
         }
     }
 
