@@ -77,6 +77,7 @@ fn finding_replays_from_its_file_and_passes_without_its_setting() {
         place.run(&format!("explore --protocol raft-rs --varied --first-seed 1875 --seeds 5 {settings}"));
     let said = text(&found.stdout);
     assert_eq!(found.status.code(), Some(6), "{said}");
+    assert_eq!(said.matches("troubleshooting.md#a-schedule-fails").count(), 1, "{said}");
     assert!(said.contains("which never had it") && said.contains("panicked at raft-0.7.0/"), "{said}");
     assert!(said.contains("cluster             has the members ["), "{said}");
     let replay =

@@ -79,7 +79,7 @@ fn long_life_reports_its_time_limit_and_runs_over_tcp() {
     assert!(said.contains("raft-rs: the time limit ended the run"), "{said}");
     let found = run(&place, "--scenario life_over_tcp --protocol raft-rs");
     let said = place.says("run -q --file s.toml --scenario life_over_tcp --protocol raft-rs");
-    assert!(said.contains("upper bound: in a single life, a pause may be the machine's"), "{said}");
+    assert!(said.contains("upper bound: in a single run, a pause may be the machine's"), "{said}");
     assert!(
         value(&found, "life_commands").unwrap() >= 1e4 && found["results"][0]["safety"]["checked"] == true
     );

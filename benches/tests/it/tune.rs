@@ -250,7 +250,7 @@ fn settings_that_miss_the_latency_target_are_always_replaced() {
     let best = tuning.best.as_ref().unwrap();
     assert!(best.changes[0].to < 5_000.0 && best.effect.as_ref().unwrap().lower > 1.0, "{tuning}");
     assert!(tuning.now_p99_ns.unwrap() > target.below_ns, "{tuning}");
-    assert!(tuning.to_string().contains("Meets p99<4ms, on fresh blocks: linger_us 5000 → "), "{tuning}");
+    assert!(tuning.to_string().contains("Meets p99<4ms, measured again: linger_us 5000 → "), "{tuning}");
 
     // If no setting meets the latency target, the output says so.
     trial.target = Some("p99<1us".parse().unwrap());

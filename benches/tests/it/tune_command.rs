@@ -42,7 +42,7 @@ fn what_is_found_is_applied_and_the_next_tuning_starts_from_it() {
     let place = place();
     let text = place.says(&format!("{TUNE} --output tuned.toml"));
     assert!(text.contains("no earlier trials"), "{text}");
-    assert!(text.contains("Better, on fresh blocks: max_inflight_messages 1 → "), "{text}");
+    assert!(text.contains("Better, measured again: max_inflight_messages 1 → "), "{text}");
     assert!(text.contains("written to tuned.toml"), "{text}");
 
     let tuned = place.path().join("tuned.toml");

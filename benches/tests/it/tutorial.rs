@@ -105,12 +105,15 @@ fn every_link_of_a_page_leads_to_a_file_and_a_heading() {
 /// Messages, templates and comments name pages by their path from the root of the repository.
 #[test]
 fn every_page_that_a_file_names_exists() {
-    let is_of_path = |c: char| c.is_alphanumeric() || "/._-".contains(c);
+    let is_of_path = |c: char| c.is_alphanumeric() || "/._-#".contains(c);
     let mut missing = Vec::new();
     let mut named = 0;
     for (path, text) in texts(&root()) {
         for page in text.split(|c| !is_of_path(c)).filter(|word| word.starts_with("docs/")) {
-            if !root().join(page.trim_end_matches('.')).exists() {
+            let link = page.trim_end_matches('.');
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let file = root().join(file);
+            if !file.exists() || !anchor.is_empty() && !has_heading(&file, anchor) {
                 missing.push(format!("{}: {page}", path.display()));
             }
             named += 1;

@@ -8,3 +8,4 @@ pub mod exit;
 pub mod named_manifests;
 pub mod output;
 pub mod printed;
+pub mod trouble;

@@ -63,7 +63,7 @@ pub(super) enum CalibrateCommand {
     /// Checks every column of the summary against a protocol with known answers
     #[command(after_help = "Example: cargo consensus-bench calibrate accuracy --set work_us=100")]
     Accuracy(Accuracy),
-    /// Measures this machine's noise, which determines the benchmarks that may block the gate
+    /// Measures this machine's noise, and how often it would make the gate raise a false alarm
     #[command(after_help = "Example: cargo consensus-bench calibrate noise --protocol raft-rs")]
     Noise(CalibrateGate),
     /// Checks simulations that use this machine's costs against real runs

@@ -66,7 +66,7 @@ pub(super) struct Run {
     settings_file: Option<PathBuf>,
     /// Reruns every row with each benchmark parameter doubled (all by default), and marks the results that depend
     /// on one
-    #[arg(long, value_enum, value_name = "KNOBS", value_delimiter = ',', num_args = 0.., help_heading = help::SELECTION)]
+    #[arg(long, value_enum, value_name = "PARAMETERS", value_delimiter = ',', num_args = 0.., help_heading = help::SELECTION)]
     double: Option<Vec<Knob>>,
     /// Saves the results as a baseline with this name
     #[arg(long, value_name = "NAME", help_heading = help::BASELINES)]

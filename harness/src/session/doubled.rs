@@ -53,8 +53,8 @@ impl Session {
             let mut lines: Vec<_> =
                 self.knobs.iter().filter_map(|&knob| self.describe_changes(result, knob)).collect();
             match result.doubled.as_deref() {
-                None => lines.push("not checked with every knob".into()),
-                Some([]) => lines.push("its scenario has none of these knobs".into()),
+                None => lines.push("not checked with every parameter".into()),
+                Some([]) => lines.push("its scenario has none of these parameters".into()),
                 Some(tried) if lines.is_empty() => {
                     let knobs: Vec<_> = tried.iter().map(|knob| knob.in_words()).collect();
                     lines.push(format!("no result depends on {}", knobs.join(", ")));

@@ -9,6 +9,7 @@ use consensus_bench_data::metric;
 use consensus_bench_data::results::{NO_OP, Outcome};
 use consensus_bench_model::expectation::against;
 use consensus_bench_process::output::say;
+use consensus_bench_process::trouble::Trouble;
 use consensus_bench_report::material::Material;
 use consensus_bench_report::page::{page, page_at};
 use consensus_bench_report::{DEFAULT_FILE, criterion_link, terminal};
@@ -131,6 +132,9 @@ impl Session {
         }
         if !terminal::is_by_family(&material) {
             self.print_code_advice();
+        }
+        if self.rows().iter().any(|row| !row.disturbed.is_empty()) {
+            say!("{}", Trouble::Disturbed);
         }
         if !self.details && !self.is_overview() {
             say!("more: `--verbose` prints all intervals and further metrics");

@@ -67,7 +67,7 @@ pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
             return None;
         }
         Work::LongLife(_) => {
-            "a long life with a `network` or a log is one real-time run, which is too noisy; compare it without either"
+            "`long_life` with a `network` or a log is one real-time run, which is too noisy; compare it without either"
         }
         Work::Events { .. } if work.is_virtual() => return None,
         Work::Events { .. } => {

@@ -21,10 +21,10 @@ pub enum ComparisonError {
     #[error("a program was killed: {0}")]
     Killed(String),
     /// A long life ended before the cluster had aged, and the change is not the reason.
-    #[error("it commits too slowly to finish the long life within the time limit")]
+    #[error("it commits too slowly to finish `long_life` within the time limit")]
     TooSlow,
     /// Pauses that did not recur have used up the time of long lives.
-    #[error("pauses of the machine have cut the long life short; run the comparison again")]
+    #[error("pauses of the machine have cut `long_life` short; run the comparison again")]
     Paused,
     /// Requests of this side have timed out, as they do if gossip misses a replica. It is the base, or either of two protocols.
     #[error("under this load {0} leaves requests unanswered")]

@@ -125,7 +125,7 @@ fn run_both_lives(
 /// Fails if a side has not kept up with the load.
 fn require_answers(setups: [&SideSetup; 2], lives: [Life; 2]) -> LivesOrError {
     let Some(side) = lives.iter().position(|life| life.was_overloaded) else { return Ok(lives) };
-    let reason = "it cannot keep up with the load of a simulated long life";
+    let reason = "it cannot keep up with the simulated load of `long_life`";
     Err(ComparisonError::stall_of(setups, side)
         .unwrap_or(ComparisonError::Head(SideFailure::Failed, reason.into())))
 }
@@ -246,7 +246,7 @@ impl ScreenedLives {
             let [lived, planned] =
                 [last[HEAD].commands(), last[HEAD].planned_commands].map(|commands| count(commands as f64));
             format!(
-                "the time limit ended the long life, so only {lived} of its {planned} commands were compared"
+                "the time limit ended `long_life`, so only {lived} of its {planned} commands were compared"
             )
         });
         result.head_life = Some((last[HEAD].clone(), changed.map(|(pause, _)| pause)));

@@ -57,14 +57,14 @@ pub fn run_comparisons(
     let lives: Vec<_> = comparisons.iter().filter_map(|spec| Some((spec, span_of(spec)?))).collect();
     let of_blocks: Vec<_> = comparisons.iter().filter(|spec| span_of(spec).is_none()).collect();
     if !lives.is_empty() {
-        progress("side by side: long lives");
+        progress("side by side: long_life");
     }
     let screened = lives::screen_all(&lives, files, plan);
     let has_suspects = screened.iter().flatten().any(lives::ScreenedLives::has_suspects);
     let for_blocks = if has_suspects { plan.first_half() } else { plan.clone() };
     let mut of_blocks = run_until_decided(&of_blocks, files, &for_blocks, &progress).into_iter();
     if has_suspects {
-        progress("side by side: long lives, confirming");
+        progress("side by side: long_life, confirming");
     }
     let mut of_lives = lives::decide_all(&lives, &screened, files, plan).into_iter();
     comparisons

@@ -2,6 +2,7 @@
 //! a later run find the comment to replace.
 
 use super::grid::grid;
+use super::next_step::trouble;
 use super::next_step::{Paste, pasted};
 use super::words::{TIER_HEADS, describe_machine, describe_sides, sanitize, tier_cells, tiers_left_out};
 use super::{Listing, causes, headline, listings, next_steps};
@@ -52,6 +53,9 @@ fn render_within(report: &Report, longest: usize, max_rows: usize) -> String {
     if report.scope == Scope::Gate {
         page.table("", &TIER_HEADS, report.tiers.iter().map(|tier| tier_cells(tier).map(Cell::from).into()));
         page.list("", as_notes(&report.notes));
+    }
+    if let Some(trouble) = trouble(report) {
+        page.line(&format!("{}\n", text(&trouble.to_string())));
     }
     for listing in listings(report) {
         add_listing(&mut page, &listing, report.scope);

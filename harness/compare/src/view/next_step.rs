@@ -2,11 +2,12 @@
 
 use consensus_bench_data::escape::{as_typed, printable};
 use consensus_bench_process::output::with_own_command;
+use consensus_bench_process::trouble::Trouble;
 use consensus_bench_table::distinct;
 
 use super::value::{Value, values};
 use super::words::sanitize;
-use crate::verdict::{Objection, Report, SOURCES_ROW, Scope, Tier, Word};
+use crate::verdict::{FindingVerdict, Objection, Report, SOURCES_ROW, Scope, Tier, Word};
 
 /// The most commands that repeat failing schedules.
 const MAX_COMMANDS: usize = 3;
@@ -108,6 +109,22 @@ pub fn next_steps(report: &Report) -> Vec<Step> {
     steps.extend(report.advice.iter().map(|advice| Step::plain(advice)));
     steps[0].text.insert_str(0, "Next step: ");
     steps
+}
+
+/// Returns the section of the troubleshooting page that explains the report's outcome, if one does.
+pub(super) fn trouble(report: &Report) -> Option<Trouble> {
+    let decision = report.decision();
+    let has_schedule = values(report).any(|value| value.is_blocking() && value.finding.schedule().is_some());
+    let has_open_value = report.findings().any(|finding| finding.verdict() == FindingVerdict::Inconclusive);
+    match (decision.word, decision.objection) {
+        (_, Some(Objection::Interrupted)) => None,
+        (_, Some(Objection::Inconclusive)) => Some(Trouble::Inconclusive),
+        (Word::NoVerdict, _) => Some(Trouble::NothingJudged),
+        (Word::Blocked, _) if has_schedule => Some(Trouble::FailedSchedule),
+        (Word::Blocked, _) if report.scope != Scope::Protocols => Some(Trouble::Blocked),
+        (Word::Passed, _) if has_open_value => Some(Trouble::Inconclusive),
+        _ => None,
+    }
 }
 
 /// Returns a command for each protocol that fails under a schedule: that of the schedule with a story, or else of the first.

@@ -8,7 +8,7 @@ use super::causes::causes;
 use super::details::{Listing, listings};
 use super::grid::{grid, legend};
 use super::headline::headline;
-use super::next_step::{Paste, Step, next_steps, pasted};
+use super::next_step::{Paste, Step, next_steps, pasted, trouble};
 use super::words::{
     TIER_HEADS, describe_machine, describe_sides, not_run_reason, sanitize, tier_cells, tiers_left_out,
 };
@@ -55,6 +55,7 @@ fn render(report: &Report, is_whole: bool) -> String {
         [paragraph(&step.text, "")].into_iter().chain(paste)
     };
     parts.push(next_steps(report).into_iter().flat_map(of_step).collect());
+    parts.extend(trouble(report).map(|trouble| vec![trouble.to_string()]));
     parts.push(if is_gate { tiers(report, is_whole) } else { grid_with_notes(report, is_whole) });
     if is_whole {
         parts.extend(listings(report).map(|listing| every_value(&listing)));

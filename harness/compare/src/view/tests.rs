@@ -187,6 +187,23 @@ fn a_pass_has_no_next_step_and_a_loss_has_a_command_that_works_from_the_top() {
 }
 
 #[test]
+fn a_report_points_once_to_the_help_for_its_outcome() {
+    let sections = |report: &Report| -> Vec<String> {
+        let text = screen(report);
+        let rests = text.split("troubleshooting.md#").skip(1);
+        rests.map(|rest| rest.split(' ').next().unwrap().to_string()).collect()
+    };
+    let loss = report([workload(0, 0.5), workload(1, 0.5)]);
+    assert_eq!(sections(&loss), [""; 0], "a loss against a baseline blocks nothing");
+    assert_eq!(sections(&Report { scope: Scope::Gate, ..loss }), ["the-gate-blocked-me"]);
+    assert_eq!(sections(&report([workload(0, 0.0)])), [""; 0]);
+    assert_eq!(sections(&report([])), ["nothing-was-judged"]);
+    let change = Change::of(metric::TOTAL_CPU_NS).judged(FindingVerdict::Inconclusive, [1e3, 1.1e3]);
+    let open = Finding::new("idle/a", Fact::Change(change), VerdictEffect::Block);
+    assert_eq!(sections(&report([workload(0, 0.0), open])), ["a-verdict-is-inconclusive"]);
+}
+
+#[test]
 fn an_acceptance_is_folded_in_a_comment() {
     let comment = markdown(&Report { acceptance: Some("[[slowdown]]".into()), ..report([workload(0, 0.5)]) });
     let (_, folded) = comment.split_once("<details><summary>Or accept it").unwrap();

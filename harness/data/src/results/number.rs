@@ -342,7 +342,7 @@ impl ScenarioResult {
                 return number.into_bound(
                     NumberKind::BelowResolution,
                     ns,
-                    "in a single life, a pause may be the machine's",
+                    "in a single run, a pause may be the machine's",
                 );
             }
             _ => {}

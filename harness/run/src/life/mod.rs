@@ -98,7 +98,7 @@ fn minima_of_lives(
     let longest = |life: &Life| life.pauses().first().copied();
     // Later lives have as many commands as the first, regardless of the machine's speed.
     let until = |commands| Lifespan { commands: Some(commands), limit_s: 2.0 * span.limit_s };
-    progress.step(&format!("life 1 of {LIVES}"));
+    progress.step(&format!("run 1 of {LIVES}"));
     let mut life = live(span, None)?;
     let mut profiled = None;
     let mut lives = vec![life.clone()];
@@ -106,7 +106,7 @@ fn minima_of_lives(
         if life.was_overloaded || !life.safety.violations.is_empty() || interrupt::requested() {
             return Ok(life);
         }
-        progress.step(&format!("life {number} of {LIVES}"));
+        progress.step(&format!("run {number} of {LIVES}"));
         profiled = longest(&life).map(|pause| pause.slice).filter(|_| number == LIVES);
         let again = match live(until(life.commands()), profiled) {
             Err(_) if interrupt::requested() => return Ok(life),

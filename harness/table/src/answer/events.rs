@@ -335,7 +335,7 @@ fn timer_notes(named: &NamedRows, episodes: &[Episode]) -> Vec<String> {
         notes.push("The outage of gossip follows its own repair time-outs.".into());
     }
     if episodes.iter().any(|episode| episode.name.starts_with("control")) {
-        notes.push("The control strikes nothing, so it shows the gaps that occur without a fault.".into());
+        notes.push("The control injects no fault, so it shows the gaps that occur anyway.".into());
     }
     if faults().any(|event| event.kind == EventKind::Fault(FaultKind::Late)) {
         notes.push(

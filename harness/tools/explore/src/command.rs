@@ -17,6 +17,7 @@ use consensus_bench_process::exit::{
     record_violation, unless_interrupted,
 };
 use consensus_bench_process::output::{note, report_error, say, with_own_command};
+use consensus_bench_process::trouble::Trouble;
 use consensus_bench_run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_schedules::{
@@ -182,6 +183,7 @@ impl Explore {
         }
         let findings = all.iter().flat_map(|explored| &explored.report).flat_map(|report| &report.findings);
         if let Some(code) = exit_code_of(findings.flat_map(|finding| &finding.violations)) {
+            self.print_text(&Trouble::FailedSchedule.to_string());
             return Ok(unless_interrupted(code));
         }
         if interrupt::requested() {

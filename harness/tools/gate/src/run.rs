@@ -6,6 +6,7 @@ use std::time::Instant;
 use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_load::interrupt;
 use consensus_bench_owned::Temporary;
+use consensus_bench_process::trouble::Trouble;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::job::Limits;
 use consensus_bench_run::suite::Suite;
@@ -29,6 +30,9 @@ use consensus_bench_compare::verdict::{
     Fact, Finding, Objection, Omission, Report, SOURCES_ROW, Scope, SideDescription, Tier, TierReport,
     VerdictEffect, split_row,
 };
+
+/// The time of the builds, in seconds, from which the report points to help.
+const SLOW_BUILD_S: u64 = 300;
 
 const UNBUILT_REASON: &str = "the sources have changed, but the head's program is the base's; if the change needs a cargo feature, add \
     that to `arguments` in [build] of the policy";
@@ -117,6 +121,9 @@ fn run_tiers(
         gate.sides.notes.push(format!(
             "the builds took {seconds} s, which count neither in the tiers' times nor in their limit"
         ));
+        if seconds >= SLOW_BUILD_S {
+            gate.sides.notes.push(Trouble::SlowBuild.to_string());
+        }
     }
     if is_same_code && Objection::of_tiers(&tiers).contains(&Objection::Violation) {
         gate.sides

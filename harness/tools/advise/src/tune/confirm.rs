@@ -83,7 +83,7 @@ pub(super) fn confirm(
                     effect.ratio, effect.lower, effect.upper
                 )
             });
-            tuning.stands = Some(format!("fresh blocks do not confirm the search result{effect}"));
+            tuning.stands = Some(format!("new measurements do not confirm the search result{effect}"));
         }
     }
     Ok(())

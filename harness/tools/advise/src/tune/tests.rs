@@ -131,7 +131,7 @@ fn latency_target_missed_by_current_settings_is_reported() {
     let missed = Tuning { stands, now_p99_ns: Some(9e6), ..tuning() };
     assert!(missed.to_string().contains("the current settings miss p99<5ms: p99 is 9.000 ms"), "{missed}");
     let held = Tuning { best: Some(finalist()), ..missed };
-    assert!(held.to_string().contains("Meets p99<5ms, on fresh blocks: linger_us 0 → 512"), "{held}");
+    assert!(held.to_string().contains("Meets p99<5ms, measured again: linger_us 0 → 512"), "{held}");
 }
 
 #[test]

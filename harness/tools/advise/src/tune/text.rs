@@ -57,9 +57,9 @@ impl Tuning {
         match (&self.best, self.target.as_ref().zip(unmet), &self.stands) {
             (Some(best), ..) => match missed {
                 Some((target, _)) => {
-                    writeln!(f, "Meets {target}, on fresh blocks: {}", describe_finalist(best))?
+                    writeln!(f, "Meets {target}, measured again: {}", describe_finalist(best))?
                 }
-                None => writeln!(f, "Better, on fresh blocks: {}", describe_finalist(best))?,
+                None => writeln!(f, "Better, measured again: {}", describe_finalist(best))?,
             },
             (None, Some((target, (how, reason))), _) => writeln!(f, "{target} {how}: {reason}.")?,
             (None, None, Some(why)) => writeln!(f, "Keeping current settings: {why}.")?,

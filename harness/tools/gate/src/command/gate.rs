@@ -44,7 +44,7 @@ const COMPARISON_SCENARIO: &str = "high_load";
 /// The arguments of `gate`.
 #[derive(Args)]
 pub struct Gate {
-    /// Tiers to run; by default the policy's tiers, stopping at the first that blocks the change
+    /// Tiers to run; by default the policy's tiers, until one finds a violation
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(EnumValueParser::<Tier>::new()), help_heading = help::SELECTION)]
     pub tier: Vec<Tier>,
     /// Git revision to compare with; by default the committed baselines
