@@ -64,7 +64,8 @@ pub(super) fn encode_pprof(
         .into_iter()
         .map(|(frame, id)| {
             let name = strings.intern(&frame.function);
-            Function { id, name, system_name: name, filename: strings.intern(&frame.file), start_line: 0 }
+            // pprof takes a name that equals its system name for one of C++, and cuts out all that is in angle brackets.
+            Function { id, name, filename: strings.intern(&frame.file), ..Function::default() }
         })
         .collect();
     function.sort_by_key(|function| function.id);
@@ -140,7 +141,24 @@ mod tests {
             profile.sample[0].label[0].key,
             profile.function[0].system_name,
         ];
-        assert_eq!(names.map(text), ["cpu", "thread", "step"]);
+        assert_eq!(names.map(text), ["cpu", "thread", ""]);
         assert_eq!((profile.location[2].id, profile.function[1].id), (3, 2));
+    }
+
+    #[test]
+    fn go_tool_pprof_shows_whole_names_with_their_lines() {
+        skip::unless!(skip::has("go version", "golang-go"));
+        let function = "<raft_proto::Entry as protobuf::Message>::compute_size";
+        let frames = vec![Frame { function: function.into(), file: "src/entry.rs".into() }];
+        let stacks = [Stack { thread: "cluster".into(), frames, samples: 30 }];
+        let second = Duration::from_secs(1);
+        let lines = SampledLines::of(vec![vec![7]]);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, encode_pprof(&stacks, &lines, Some(second), SystemTime::now(), second))
+            .unwrap();
+        let mut pprof = std::process::Command::new("go");
+        let output = pprof.args(["tool", "pprof", "-top", "-lines"]).arg(file.path()).output().unwrap();
+        let shown = String::from_utf8_lossy(&output.stdout);
+        assert!(shown.contains(&format!("{function} src/entry.rs:7")), "{output:?}");
     }
 }
