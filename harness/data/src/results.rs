@@ -44,7 +44,7 @@ pub use faults::{FaultCycle, FaultResult, FaultTimeline};
 pub(crate) use headline::OUTSIDE_STALLS;
 pub use headline::{guarantee_in_words, left_out, may_leave_out, outside_or_all};
 pub use knob::Knob;
-pub use limit::{FULL_SHARE, RateLimit};
+pub use limit::{FULL_SHARE, RateLimit, SERVED_SHARE};
 pub use number::{CommitRates, FEWEST_BEYOND, FOLLOWS_MARK, Number, NumberKind, Qualified};
 pub use quorums::{ClusterQuorums, quorums_in_words};
 pub use ranking::{

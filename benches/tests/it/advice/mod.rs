@@ -133,6 +133,16 @@ fn the_first_recommendation_names_what_was_planted() {
 }
 
 #[test]
+fn an_overload_is_named_first_and_its_leader_is_no_slow_follower() {
+    let text = "[[scenario]]\nname = 'overload'\nstorage = 'wal'\nmeasure = { kind = 'exact', replicas = [3], \
+                clients = [64], rates_per_s = [5000], recovery = false, costs = { fsync_ns = 2_000_000 } }";
+    let scenario = Scenarios::parse("test", text).unwrap().all.remove(0);
+    let advice = advice_on(vec![run(&cases::job("raft-rs", &scenario, &[("group_commit_flag", 0.0)]))]);
+    let rules: Vec<&str> = advice.recommendations.iter().map(|one| one.rule.as_str()).collect();
+    assert_eq!(rules, ["load-not-served", "group-commit-off"]);
+}
+
+#[test]
 fn advice_is_verified_in_the_topology_that_caused_it() {
     let result = run(&cases::window_in(&["lan", "wan3"]));
     let advice = advice_on(vec![result.clone()]);

@@ -6,7 +6,7 @@ use crate::metric::{self, Key};
 /// The utilisation from which a resource counts as full.
 pub const FULL_SHARE: f64 = 0.9;
 /// The share of the offered rate from which an open loop counts as served.
-const SERVED_SHARE: f64 = 0.9;
+pub const SERVED_SHARE: f64 = 0.9;
 
 /// The limit of a rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

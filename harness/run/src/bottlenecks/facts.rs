@@ -7,6 +7,7 @@ use protocol_core::{Descriptor, Order, Role};
 
 use super::faults::outage_after_crash;
 use super::tunables::{TunableValue, knobs};
+use super::unserved::UnservedLoad;
 use consensus_bench_data::metric::{self, Key, Part, Variant, part_of};
 use consensus_bench_data::results::{
     Cell, CellLoad, ClusterConduct, Evidence, ExactCell, Metric, Outcome, ScenarioResult, ThroughputSummary,
@@ -39,6 +40,8 @@ pub struct Facts {
     pub keeps_own_timing: bool,
     /// The failure reason, if the run failed because no command was served.
     pub not_served: Option<String>,
+    /// The load of an open loop, if only a part of it was served. The costs per commit are then unknown.
+    pub unserved: Option<UnservedLoad>,
     /// The round-trip time of the slowest link, in nanoseconds. It is 0 if no delay is set, and `None` if it is
     /// unknown.
     pub round_trip_ns_max: Option<f64>,
@@ -241,7 +244,7 @@ impl Facts {
             consensus_ns: value(metric::LEADER_LATENCY_NS_P50),
             recovery_ns: value(metric::RECOVERY_NS),
             allocations_usual: usual.copied(),
-            ..known.with_costs(&cell.metrics)
+            ..known.with_costs(&cell.metrics, UnservedLoad::of_cell(cell))
         }
     }
 
@@ -289,21 +292,29 @@ impl Facts {
             allocations_usual: usual
                 .and_then(|usual| usual.get(metric::ALLOCATIONS_PER_COMMIT.name()))
                 .copied(),
-            ..known.with_costs(&row.metrics)
+            ..known.with_costs(&row.metrics, UnservedLoad::of_phases(row))
         }
     }
 
-    /// Adds the costs that real and virtual time both count.
-    fn with_costs(self, metrics: &[Metric]) -> Facts {
+    /// Adds the costs that real and virtual time both count. Those per commit are left out if the load was not served.
+    fn with_costs(self, metrics: &[Metric], unserved: Option<UnservedLoad>) -> Facts {
         let value = metric_lookup(metrics);
-        Facts {
+        let known = Facts {
+            // Gossip may lose an update under any load.
+            unserved: unserved.filter(|_| self.order != Some(Order::Set)),
             commands_per_proposal: value(metric::COMMANDS_PER_PROPOSAL),
+            heartbeats_per_s: value(metric::HEARTBEATS_PER_S),
+            ..self
+        };
+        if known.unserved.is_some() {
+            return known;
+        }
+        Facts {
             messages_per_commit: value(metric::MESSAGES_PER_COMMIT),
             messages_over_floor: value(&metric::MESSAGES_PER_COMMIT.with(Variant::OverFloor)),
             syncs_per_commit: value(metric::SYNCS_PER_COMMIT),
-            heartbeats_per_s: value(metric::HEARTBEATS_PER_S),
             allocations_per_commit: value(metric::ALLOCATIONS_PER_COMMIT),
-            ..self
+            ..known
         }
     }
 

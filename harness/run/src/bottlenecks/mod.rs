@@ -9,6 +9,7 @@ mod faults;
 mod finding;
 mod rules;
 mod tunables;
+mod unserved;
 
 use std::cmp::Reverse;
 
@@ -18,10 +19,11 @@ pub use consensus_bench_data::stored::NOT_SERVED;
 pub use facts::{Background, Facts, TopFunctions, background_key};
 pub use finding::{Finding, by_arithmetic};
 pub use rules::{
-    CODE_RULES, CONNECTIONS, DEPLOYMENT_RULES, DISK_RULES, GENERATOR_LIMITED, LONG_LIFE, PROXY, RULES, Rule,
-    UNBATCHED, explains_disturbance, find,
+    CODE_RULES, CONNECTIONS, DEPLOYMENT_RULES, DISK_RULES, GENERATOR_LIMITED, LOAD_NOT_SERVED, LONG_LIFE,
+    PROXY, RULES, Rule, UNBATCHED, explains_disturbance, find,
 };
 pub use tunables::TunableValue;
+pub use unserved::UnservedLoad;
 
 use rules::{
     full_machine, idle_after_failure, is_affordable_linger, long_life, quota_exhausted, stalled_leader,
@@ -62,6 +64,7 @@ pub fn findings(
     let sure: Vec<_> = kept
         .iter()
         .filter(|found| found.change.is_some() && found.confidence == Confidence::High)
+        .filter(|found| found.rule != LOAD_NOT_SERVED)
         .map(|found| found.resource)
         .collect();
     kept.retain(|found| found.confidence != Confidence::Low || !sure.contains(&found.resource));

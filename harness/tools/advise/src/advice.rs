@@ -8,7 +8,8 @@ use consensus_bench_data::results::{
     Symptom, Withheld,
 };
 use consensus_bench_run::bottlenecks::{
-    Background, DISK_RULES, Finding, GENERATOR_LIMITED, LONG_LIFE, UNBATCHED, explains_disturbance, findings,
+    Background, DISK_RULES, Finding, GENERATOR_LIMITED, LOAD_NOT_SERVED, LONG_LIFE, UNBATCHED,
+    explains_disturbance, findings,
 };
 use protocol_core::Descriptor;
 
@@ -138,9 +139,9 @@ fn subject_of(one: &Recommendation) -> String {
     format!("{:?}", (&one.rule, &one.protocol, &one.scenario, &one.cell, &one.change))
 }
 
-/// Sorts by the possible gain times the confidence. An overloaded generator comes first, and then costs that grow.
-/// A linger, which trades
-/// response time for CPU time, comes after changes without such a trade-off. Changes that failed their trial come last.
+/// Sorts by the possible gain times the confidence. An overloaded generator and a load that was not served come first,
+/// and then costs that grow. A linger, which trades response time for CPU time, comes after changes without such a
+/// trade-off. Changes that failed their trial come last.
 pub fn rank(recommendations: &mut [Recommendation]) {
     let score = |one: &Recommendation| {
         let sure = match one.confidence {
@@ -150,6 +151,7 @@ pub fn rank(recommendations: &mut [Recommendation]) {
         };
         match one.status {
             _ if one.rule == GENERATOR_LIMITED => f64::INFINITY,
+            _ if one.rule == LOAD_NOT_SERVED => f64::MAX,
             Status::Refuted { .. } | Status::Refused { .. } => -1.0,
             _ if is_growth(one) => 1.0 + one.impact,
             _ if one.rule == UNBATCHED => sure * one.impact - 1.0,

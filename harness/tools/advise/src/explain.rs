@@ -1,7 +1,7 @@
 //! The explanation of each rule: what it means, how it is detected, what helps and when it can mislead.
 
 /// Pages by the names of their rules, in alphabetical order.
-const PAGES: [(&str, &str); 35] = [
+const PAGES: [(&str, &str); 36] = [
     ("allocation-heavy", include_str!("../rules/allocation-heavy.md")),
     ("avoidable-copies", include_str!("../rules/avoidable-copies.md")),
     ("batch-too-small", include_str!("../rules/batch-too-small.md")),
@@ -24,6 +24,7 @@ const PAGES: [(&str, &str); 35] = [
     ("latency-tail", include_str!("../rules/latency-tail.md")),
     ("leader-bandwidth", include_str!("../rules/leader-bandwidth.md")),
     ("linger-too-long", include_str!("../rules/linger-too-long.md")),
+    ("load-not-served", include_str!("../rules/load-not-served.md")),
     ("lock-per-command", include_str!("../rules/lock-per-command.md")),
     ("long-life", include_str!("../rules/long-life.md")),
     ("message-amplification", include_str!("../rules/message-amplification.md")),

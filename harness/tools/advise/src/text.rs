@@ -156,10 +156,10 @@ fn format_effect(effect: &Effect) -> String {
     )
 }
 
-/// Returns how well a cause explains the numbers, in words.
+/// Returns how well a cause explains the numbers, in words. No rule can exclude that there are further causes.
 pub fn describe_confidence(confidence: Confidence) -> &'static str {
     match confidence {
-        Confidence::High => "the only explanation of the numbers",
+        Confidence::High => "a cause that the numbers show",
         Confidence::Medium => "the likely cause",
         Confidence::Low => "one of several possible causes",
     }

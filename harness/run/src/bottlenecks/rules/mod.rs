@@ -11,6 +11,7 @@ mod long_life;
 mod machine;
 mod messages;
 mod network;
+mod overload;
 mod replicas;
 mod servers;
 mod storage;
@@ -29,6 +30,7 @@ pub use generator::GENERATOR_LIMITED;
 pub use long_life::LONG_LIFE;
 pub(super) use long_life::long_life;
 pub(super) use machine::quota_exhausted;
+pub use overload::LOAD_NOT_SERVED;
 pub use servers::{CONNECTIONS, PROXY};
 
 /// A rule.
@@ -45,8 +47,9 @@ const fn rule(name: &'static str, find: fn(&Facts) -> Option<Finding>) -> Rule {
 }
 
 /// All rules. Findings of equal importance appear in this order.
-pub const RULES: [Rule; 26] = [
+pub const RULES: [Rule; 27] = [
     rule(GENERATOR_LIMITED, generator::generator_limited),
+    rule(LOAD_NOT_SERVED, overload::load_not_served),
     rule("election-too-twitchy", elections::timeout_too_short),
     rule("election-too-slow", elections::timeout_too_long),
     rule("needless-view-change", views::needless_change),

@@ -14,11 +14,13 @@ const MAX_LAG_ROUND_TRIPS: f64 = 3.0;
 const MAX_LAG_OVER_IN_FLIGHT: f64 = 2.0;
 /// The absolute limit, which allows for threads that wait for a core.
 const NEGLIGIBLE_LAG_NS: f64 = 5e6;
+/// The assumed impact of a slow follower. It is small, because no commit waits for it until another replica fails.
+const SLOW_REPLICA_IMPACT: f64 = 0.1;
 /// For leaderless protocols, the threshold for the busiest replica's messages as a multiple of an equal share.
 const MAX_IMBALANCE: f64 = 1.8;
 
 pub(super) fn slow(facts: &Facts) -> Option<Finding> {
-    if facts.order != Some(Order::Total) || facts.replicas < 3 {
+    if facts.order != Some(Order::Total) || facts.replicas < 3 || facts.unserved.is_some() {
         return None;
     }
     let conduct = facts.conduct.as_ref()?;
@@ -34,7 +36,9 @@ pub(super) fn slow(facts: &Facts) -> Option<Finding> {
         .max(MAX_LAG_ROUND_TRIPS * facts.round_trip_ns_max.unwrap_or(0.0))
         .max(MAX_LAG_OVER_IN_FLIGHT * under_way)
         .max(NEGLIGIBLE_LAG_NS);
-    if !lag.is_finite() || lag <= threshold {
+    // A leader lags if it applies only what it has flushed, and it has the most to do.
+    let is_leader = conduct.leader.is_some_and(|leader| leader as usize == index);
+    if !lag.is_finite() || lag <= threshold || is_leader {
         return None;
     }
     let reason = format!(
@@ -43,10 +47,10 @@ pub(super) fn slow(facts: &Facts) -> Option<Finding> {
         format_duration(lag),
         format_duration(usual)
     );
-    let action = format!("check the machine, the disk and the links of replica {index}, or replace it");
+    let action = format!("check the machine, the disk and the links of replica {index}");
     Some(
         Finding::new("slow-replica", Resource::Network, Severity::Medium, reason)
-            .impact(0.5)
+            .impact(SLOW_REPLICA_IMPACT)
             .confidence(Confidence::High)
             .seen(facts, "replica_behind_ns", lag, Some(threshold), "ns")
             .seen(facts, "other_followers_behind_ns", usual, None, "ns")

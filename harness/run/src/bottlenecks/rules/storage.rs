@@ -40,8 +40,11 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
     }
     let knob = facts.knobs_of(Role::GroupCommit).find(|knob| knob.value == 0.0)?;
     let in_flight = facts.in_flight.filter(|&in_flight| in_flight >= MIN_IN_FLIGHT)?;
-    let commands = commands_per_sync(facts)
-        .filter(|&commands| commands < MIN_COMMANDS_PER_SYNC.max(in_flight / MIN_IN_FLIGHT))?;
+    // An unserved load has no costs per commit. Without group commit, each proposal has a flush of its own.
+    let commands =
+        if facts.unserved.is_some() { facts.commands_per_proposal } else { commands_per_sync(facts) };
+    let commands =
+        commands.filter(|&commands| commands < MIN_COMMANDS_PER_SYNC.max(in_flight / MIN_IN_FLIGHT))?;
     let reason = format!(
         "each replica flushes its log for every {commands:.1} commands while {in_flight:.0} requests are in flight, \
          because {} is 0",

@@ -3,7 +3,7 @@
 use protocol_core::{Order, Role};
 
 use super::*;
-use crate::bottlenecks::tunables::TunableValue;
+use crate::bottlenecks::{TunableValue, UnservedLoad};
 use consensus_bench_data::files::sample_run;
 use consensus_bench_data::results::{
     Change, ClusterConduct, Evidence, ReplicaConduct, Resource, ScenarioResult, Severity, TimingUsed,
@@ -388,6 +388,13 @@ fn slow_replica_lags_more_than_its_peers_and_links_explain() {
         replicas[1..].iter_mut().for_each(|replica| replica.behind_commands = 1_500.0);
     });
     assert_eq!(rules_hit(&everyone), [""; 0], "all alike");
+    let mut leading = behind(1_500.0);
+    leading.conduct.as_mut().unwrap().leader = Some(2);
+    assert_eq!(rules_hit(&leading), [""; 0], "the leader is no slow follower");
+    let load = UnservedLoad { offered_per_s: 1e5, served_per_s: 64_000.0, is_intended: false };
+    assert_eq!(rules_hit(&Facts { unserved: Some(load), ..behind(1_500.0) }), [LOAD_NOT_SERVED]);
+    let ramp = UnservedLoad { is_intended: true, ..load };
+    assert_eq!(rules_hit(&Facts { unserved: Some(ramp), ..behind(1_500.0) }), [""; 0]);
     let unordered = Facts { order: Some(Order::Set), ..behind(1_500.0) };
     assert_eq!(rules_hit(&unordered), [""; 0]);
 }

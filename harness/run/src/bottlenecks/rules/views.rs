@@ -48,9 +48,7 @@ pub(super) fn needless_change(facts: &Facts) -> Option<Finding> {
         format_duration(waited),
         format_duration(time_out)
     );
-    let action = "find out which message the view is waiting for when it times out: buffer messages that arrive \
-                  early, such as a vote before its proposal, instead of dropping them, and do not let heartbeats wait \
-                  for an fsync";
+    let action = "find out which message the view is waiting for when it times out";
     let lost = conduct.view_changes as f64 * timing.election_min_ms / 1e3 / seconds;
     let found = Finding::new("needless-view-change", Resource::System, Severity::High, reason)
         .impact(lost.clamp(IMPACT_RANGE.0, IMPACT_RANGE.1))

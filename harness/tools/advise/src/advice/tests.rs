@@ -216,6 +216,35 @@ fn advice_is_about_the_combination_in_which_it_matters_most() {
     assert_eq!(cell(&failed), wan);
 }
 
+#[test]
+fn a_load_that_was_not_served_gets_no_advice_from_its_costs_per_commit() {
+    let rules = |served_per_s: f64, commits: u64| -> Vec<String> {
+        let mut run = two_topology_results([1.0, 9.0]);
+        let cell = &mut run.results[0].exact.as_mut().unwrap().cells[1];
+        cell.offered_per_s = Some(1_000.0);
+        cell.commits = commits;
+        cell.metrics.push(metric("throughput_per_s", served_per_s));
+        advice_on(&run).recommendations.into_iter().map(|one| one.rule).collect()
+    };
+    assert_eq!(rules(950.0, 10_000), ["message-amplification"]);
+    assert_eq!(rules(850.0, 10_000), [LOAD_NOT_SERVED]);
+    assert_eq!(rules(850.0, 85), ["message-amplification"], "so few arrivals vary that much");
+    assert_eq!(rules(0.0, 0), [LOAD_NOT_SERVED]);
+}
+
+#[test]
+fn a_steady_load_that_was_not_served_in_real_time_says_so() {
+    let mut run = with_metric("messages_per_commit_over_floor", 9.0);
+    for interval in run.results[0].phases.iter_mut().flat_map(|phase| &mut phase.intervals) {
+        interval.sent = 10_000;
+        interval.succeeded = 4_000;
+    }
+    assert_eq!(advice_on(&run).recommendations, [], "a ramp is meant to overload");
+    run.results[0].scenario.phases.iter_mut().for_each(|phase| phase.ramp = None);
+    let rules: Vec<String> = advice_on(&run).recommendations.into_iter().map(|one| one.rule).collect();
+    assert_eq!(rules, [LOAD_NOT_SERVED]);
+}
+
 fn recommendation(rule: &str, impact: f64, confidence: Confidence) -> Recommendation {
     Recommendation {
         rule: rule.into(),
@@ -251,11 +280,12 @@ fn ranking_weighs_impact_by_confidence_with_generator_first() {
         recommendation("guess", 0.9, Confidence::Low),
         recommendation("sure", 0.5, Confidence::High),
         recommendation("likely", 0.9, Confidence::Medium),
+        recommendation(LOAD_NOT_SERVED, 0.1, Confidence::High),
         recommendation(GENERATOR_LIMITED, 0.1, Confidence::Low),
     ];
     rank(&mut all);
     let rules: Vec<&str> = all.iter().map(|one| one.rule.as_str()).collect();
-    assert_eq!(rules, [GENERATOR_LIMITED, "likely", "sure", "guess", UNBATCHED, "in vain"]);
+    assert_eq!(rules, [GENERATOR_LIMITED, LOAD_NOT_SERVED, "likely", "sure", "guess", UNBATCHED, "in vain"]);
 }
 
 fn some_advice() -> Advice {
