@@ -347,20 +347,14 @@ mod system {
                 *place = call;
                 known += 1;
             }
-            let leads_to = |inner: usize| {
-                move |call: &(CallTarget, usize)| match call.0 {
-                    CallTarget::At(start) => start <= inner && inner - start < MAX_FUNCTION_BYTES,
-                    CallTarget::ByRegister => false,
-                }
-            };
             let mut rest = &calls[..known];
-            let first = rest.iter().position(leads_to(at)).unwrap_or(0);
+            let first = call_leading_to(at, rest).unwrap_or(0);
             addresses[0] = at;
             addresses[1] = rest.get(first)?.1;
             let mut length = 2;
             rest = &rest[first + 1..];
             while length < addresses.len() {
-                let next = rest.iter().position(leads_to(addresses[length - 1]));
+                let next = call_leading_to(addresses[length - 1], rest);
                 // Fall back to a call through a register. These are common in loops, and their target is unknown.
                 let next = next.or_else(|| rest.iter().position(|call| call.0 == CallTarget::ByRegister));
                 let Some(next) = next else { break };
@@ -369,6 +363,16 @@ mod system {
                 rest = &rest[next + 1..];
             }
             Some(length)
+        }
+
+        /// Returns the index of the innermost call of the function that contains `inner`. A stack also holds the return
+        /// addresses of calls that have ended, so only the target that begins nearest before `inner` counts.
+        fn call_leading_to(inner: usize, calls: &[(CallTarget, usize)]) -> Option<usize> {
+            let distances = calls.iter().enumerate().filter_map(|(index, (target, _))| match target {
+                CallTarget::At(start) => Some((inner.checked_sub(*start)?, index)),
+                CallTarget::ByRegister => None,
+            });
+            distances.min().filter(|(distance, _)| *distance < MAX_FUNCTION_BYTES).map(|(_, index)| index)
         }
 
         /// Copies memory starting at `from`, and returns the number of words copied. It uses a system call, because the
@@ -418,6 +422,13 @@ mod system {
                 (None, [.., CALL_BY_REGISTER, 0xD0..=0xD7]) => Some(CallTarget::ByRegister),
                 _ => None,
             }
+        }
+
+        #[test]
+        fn an_ended_call_of_a_neighbouring_function_is_no_caller() {
+            let calls = [0x1000, 0x3000, 0x2000, 0x2000].map(|start| (CallTarget::At(start), 0));
+            assert_eq!(call_leading_to(0x2040, &calls), Some(2));
+            assert_eq!(call_leading_to(0x3000 + MAX_FUNCTION_BYTES, &calls), None);
         }
     }
 
