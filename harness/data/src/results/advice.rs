@@ -103,7 +103,7 @@ pub enum Change {
     Code {
         /// The crate, function or kind of work to change.
         place: String,
-        /// The action to take.
+        /// The action to take; empty if the evidence shows the cost but no remedy.
         action: String,
     },
     /// A change to the machine, the network or the load, rather than to the protocol.
@@ -151,7 +151,7 @@ pub enum Confidence {
     Low,
     /// The cause is likely.
     Medium,
-    /// Nothing else explains the numbers.
+    /// The numbers show the cause itself. Other causes may add to it.
     High,
 }
 

@@ -1,9 +1,15 @@
-//! Advice on code, based on profiles: the library's functions in which CPU time is spent, their kind of work, and what to try.
-//! A profile does not show whether that work is needed, so the advice predicts no gain. Advice on settings is based on a run's
-//! results instead; see [`crate::advice`].
+//! Advice on code, based on profiles: the library's lines on which CPU time is spent, their kind of work, and a remedy
+//! where there is evidence for one. A profile does not show whether that work is needed, so the advice predicts no gain.
+//! Advice on settings is based on a run's results instead; see [`crate::advice`].
+
+mod hotspots;
+mod remedy;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::hotspots::{Hotspot, WORTH_A_LOOK};
+use self::remedy::Remedy;
+use crate::growth_advice::GROWING_WORK;
 use crate::measured::{CPU_SHARE, IN_PUBLISHED_CRATE, WORK_SHARE_PREFIX, cpu_share};
 use consensus_bench_data::results::{
     Advice, Change, Confidence, Evidence, Recommendation, Severity, Status, Withheld,
@@ -18,19 +24,9 @@ use consensus_bench_profile::{
 };
 use consensus_bench_table::quantity;
 
-/// The share of the CPU time from which a function is reported.
-pub(crate) const WORTH_A_LOOK: f64 = 0.05;
-/// A function of the library is also reported from this share of the library's own time, if it has `MIN_SAMPLES`.
-const MIN_SHARE_OF_LIBRARY: f64 = 0.05;
-const MIN_SAMPLES: u64 = 10;
-/// The number of functions reported for each protocol. A function of the adapter with `DOMINANT_SHARE` is added to them.
-const MAX_FUNCTIONS: usize = 3;
-const DOMINANT_SHARE: f64 = 0.3;
-/// The share of the allocations of library and adapter from which a function's temporary blocks are reported.
-const MIN_TEMPORARY_SHARE: f64 = 0.03;
-/// The kinds of work that code can often do without, and that therefore count twice in the ranking.
-const AVOIDABLE_WORK: [FunctionWork; 3] =
-    [FunctionWork::Copies, FunctionWork::Allocation, FunctionWork::Lookups];
+/// The number of a hotspot's lines that are named, and the share of its time that each must have.
+const MAX_LINES: usize = 3;
+const MIN_LINE_SHARE: f64 = 0.1;
 /// The number of a function's callers that are named.
 const MAX_CALLERS: usize = 3;
 /// The share of a function's time from which a kind of work is named.
@@ -47,23 +43,11 @@ const FLUSHES_OVER_FLOOR: f64 = 1.5;
 /// The maximum number of profiles that are searched for each benchmark's newest one.
 const MAX_PROFILES_SEARCHED: usize = 500;
 
-/// A rule's finding about a function.
-struct Diagnosis {
-    rule: &'static str,
-    /// The explanation that follows the function's cost in the reason.
-    explanation: String,
-    /// The suggested next step.
-    action: String,
-    /// The dominant kind of work, with its share of the function's time.
-    work: Option<(&'static str, f64)>,
-}
-
 /// A profile with all that advice needs.
 pub(crate) struct ReadProfile {
     profile: Attribution,
     places: FunctionCosts,
     owners: Owners,
-    temporary: BTreeMap<String, f64>,
     source: String,
 }
 
@@ -77,11 +61,9 @@ impl ReadProfile {
         }
         let missing =
             || format!("its profile has no per-function costs: {} makes one", profile_command(profile));
-        let ProfiledBuild { owners, temporary, .. } = ProfiledBuild::read(&files.folder);
         Ok(ReadProfile {
             places: files.places().map_err(|error| error.to_string())?.ok_or_else(missing)?,
-            owners,
-            temporary,
+            owners: ProfiledBuild::read(&files.folder).owners,
             source: source(files, profile),
             profile: profile.clone(),
         })
@@ -90,119 +72,34 @@ impl ReadProfile {
     fn is_of_adapter(&self, place: &CodePlace) -> bool {
         self.owners.adapters.contains(&place.krate)
     }
-
-    /// Returns a function's temporary blocks as a share of the allocations of library and adapter.
-    fn temporary_share(&self, place: &CodePlace) -> Option<f64> {
-        // Debug information may give a few instructions of an inlined function the place of its caller.
-        let allocates = place.causes.contains_key(&CountedEvent::Allocations);
-        let blocks = self.temporary.get(&place.place()).filter(|_| allocates)?;
-        let all = self.places.functions.iter().filter_map(|one| one.causes.get(&CountedEvent::Allocations));
-        Some(blocks / all.map(|count| count.value).sum::<f64>())
-    }
-
-    fn is_worth_a_look(&self, place: &CodePlace) -> bool {
-        let share = place.alone.share.value;
-        let of_library =
-            self.owners.share(Owner::Library).filter(|all| *all > 0.0 && !self.is_of_adapter(place));
-        share >= WORTH_A_LOOK
-            || place.alone.samples >= MIN_SAMPLES
-                && of_library.is_some_and(|all| share >= MIN_SHARE_OF_LIBRARY * all)
-    }
 }
 
-/// Returns recommendations from the profiles of one protocol. The library's functions come first, and each function is named
-/// once, with the benchmark in which it promises most.
+/// Returns recommendations from the profiles of one protocol, by descending gain. Each hotspot is named once, with the
+/// benchmark in which it costs most.
 pub(crate) fn of_profiles(profiles: &[ReadProfile]) -> Vec<Recommendation> {
-    let hotspots = |places: fn(&FunctionCosts) -> Vec<CodePlace>| -> Vec<(CodePlace, &ReadProfile)> {
-        let all =
-            profiles.iter().flat_map(|read| places(&read.places).into_iter().map(move |place| (place, read)));
-        all.filter(|(place, read)| read.is_worth_a_look(place)).collect()
-    };
-    let mut found = hotspots(FunctionCosts::to_change);
+    let functions =
+        profiles.iter().flat_map(|read| read.places.functions.iter().map(move |place| (read, place)));
+    let mut found = hotspots::chosen(functions, profiles);
+    let spread: Vec<_> =
+        profiles.iter().map(|read| (read, read.places.with_spread_cost(WORTH_A_LOOK))).collect();
     if found.is_empty() {
-        found = hotspots(|places| places.with_spread_cost(WORTH_A_LOOK));
+        let functions = spread.iter().flat_map(|(read, all)| all.iter().map(move |place| (*read, place)));
+        found = hotspots::chosen(functions, profiles);
     }
-    found.sort_by(|a, b| promise_of(&b.0).total_cmp(&promise_of(&a.0)));
-    found.sort_by_key(|(place, read)| read.is_of_adapter(place));
-    let mut named = BTreeSet::new();
-    found.retain(|(place, _)| named.insert(function_of(place)));
-    // Blocks that the library frees at once are the cost that is most often needless, so they get the last place.
-    let hottest =
-        found.iter().take(MAX_FUNCTIONS - 1).filter(|(place, read)| !read.is_of_adapter(place)).count();
-    let temporary = most_temporary(profiles)
-        .filter(|(place, _)| found[..hottest].iter().all(|(hot, _)| function_of(hot) != function_of(place)));
-    if let Some((place, read)) = temporary {
-        found.retain(|(hot, _)| function_of(hot) != function_of(place));
-        found.insert(hottest, (place.clone(), read));
-    }
-    let (first, others) = found.split_at(found.len().min(MAX_FUNCTIONS));
-    let dominant = others
-        .iter()
-        .find(|(place, read)| read.is_of_adapter(place) && place.alone.share.value >= DOMINANT_SHARE);
     let mut advice: Vec<Recommendation> = Vec::new();
-    for (place, read) in first.iter().chain(dominant) {
-        let is_temporary = temporary.is_some_and(|(chosen, _)| chosen == place);
-        let mut one = advise_on_hotspot(
-            place,
-            read,
-            if is_temporary { diagnose_temporary(place, read) } else { diagnose(place) },
-        );
+    for hotspot in &found {
+        let mut one = advise_on_hotspot(hotspot, profiles.len());
         // All advice is ranked by impact and confidence, which must keep this order.
         if let Some(before) = advice.last() {
             one.impact = one.impact.min(before.impact);
-            if before.confidence == Confidence::Low {
-                one.confidence = Confidence::Low;
-            }
+            one.confidence = one.confidence.min(before.confidence);
         }
         advice.push(one);
     }
-    let mut named: BTreeSet<_> = first.iter().chain(dominant).map(|(place, _)| function_of(place)).collect();
+    let mut named: BTreeSet<_> = found.iter().map(|hotspot| hotspot.peak.place.identity()).collect();
     let excess = profiles.iter().flat_map(|read| advise_on_excess(&read.profile, &read.places, &read.source));
-    advice.extend(excess.filter(|(place, _)| named.insert(function_of(place))).map(|(_, one)| one));
+    advice.extend(excess.filter(|(place, _)| named.insert(place.identity())).map(|(_, one)| one));
     advice
-}
-
-/// Returns the file and the name of the function that a place lies in. One function may have places with several lines.
-fn function_of(place: &CodePlace) -> (String, String) {
-    (place.file.clone(), place.name.clone())
-}
-
-/// Returns the library's function with the most temporary blocks over all profiles, and the profile in which it has most.
-fn most_temporary(profiles: &[ReadProfile]) -> Option<(&CodePlace, &ReadProfile)> {
-    let mut by_function = BTreeMap::<String, Vec<(f64, &CodePlace, &ReadProfile)>>::new();
-    for read in profiles {
-        for place in read.places.functions.iter().filter(|place| !read.is_of_adapter(place)) {
-            by_function
-                .entry(place.place())
-                .or_default()
-                .extend(read.temporary_share(place).map(|share| (share, place, read)));
-        }
-    }
-    let sum = |shares: &[(f64, _, _)]| shares.iter().map(|(share, ..)| share).sum::<f64>();
-    let most = by_function.into_values().max_by(|a, b| sum(a).total_cmp(&sum(b)))?;
-    let (share, place, read) = most.into_iter().max_by(|a, b| a.0.total_cmp(&b.0))?;
-    (share >= MIN_TEMPORARY_SHARE).then_some((place, read))
-}
-
-fn diagnose_temporary(place: &CodePlace, read: &ReadProfile) -> Diagnosis {
-    let [_, _, allocations, ..] = CODE_RULES;
-    let explanation = format!(
-        ". It allocates {} blocks per commit that the library frees at once, which is {} of the allocations of library and adapter",
-        quantity::count(read.temporary[&place.place()]),
-        format_percent(read.temporary_share(place).unwrap_or(0.0))
-    );
-    Diagnosis {
-        rule: allocations,
-        explanation,
-        action: "do without the temporary collection, or reuse one".into(),
-        work: None,
-    }
-}
-
-/// Returns a function's share of the CPU time, in which avoidable work counts twice.
-fn promise_of(place: &CodePlace) -> f64 {
-    place.alone.share.value
-        * (1.0 + AVOIDABLE_WORK.iter().filter_map(|work| place.work.get(work)).sum::<f64>())
 }
 
 /// Returns recommendations for the functions that cause the most messages or flushes, if the protocol uses more than it
@@ -239,7 +136,8 @@ fn advise_on_excess<'a>(
             source: source.into(),
         };
         let action = format!("check which of its {name} the protocol needs");
-        let one = new_recommendation(place, profile, rule, impact, reason, action, vec![evidence]);
+        let change = Change::Code { place: format!("{} ({})", place.place(), place.name), action };
+        let one = new_recommendation(profile, rule, impact, change, reason, vec![evidence]);
         (impact >= WORTH_A_LOOK).then_some((place, Recommendation { confidence: Confidence::Medium, ..one }))
     })
 }
@@ -353,78 +251,114 @@ fn profile_command(profile: &Attribution) -> String {
     format!("`cargo consensus-bench profile {} {}{load}`", profiled.scenario, profiled.protocol)
 }
 
-fn advise_on_hotspot(place: &CodePlace, read: &ReadProfile, diagnosis: Diagnosis) -> Recommendation {
-    let ReadProfile { profile, places, source, .. } = read;
-    let share = place.alone.share;
-    let Diagnosis { rule, explanation, action, work } = diagnosis;
-    let cost = place
-        .alone
-        .ns_per_commit
-        .map_or(String::new(), |ns| format!(": {} per commit", quantity::in_unit(ns.value, "ns")));
+fn advise_on_hotspot(hotspot: &Hotspot, benchmarks: usize) -> Recommendation {
+    let ReadProfile { profile, places, .. } = hotspot.peak.read;
+    let place = hotspot.peak.place;
+    let growth = describe_growth(place);
+    let mut sentences = vec![describe_cost(hotspot, benchmarks)];
+    sentences.extend(describe_lines(hotspot));
+    if let Some((work, share)) = hotspot.main_work().filter(|(_, share)| *share >= MIN_WORK_SHARE) {
+        sentences.push(format!("{} is spent on {}", format_percent(share), work_label(work)));
+    }
+    sentences.extend(hotspot.remedy.map(|remedy| remedy.mechanism().into()));
+    if let Some(caller) = place.serves.and_then(|index| places.functions.get(index)) {
+        sentences.push(format!("Nearly all of it is for {} ({})", caller.name, caller.place()));
+    }
+    let rule = if growth.is_some() { GROWING_WORK } else { rule_of(hotspot) };
+    sentences.extend(growth);
+    if places.sensitivity.is_some_and(|measured| measured.throughput.value < MIN_CPU_SENSITIVITY) {
+        sentences.extend(describe_longest_wait(profile));
+    }
+    let change = Change::Code {
+        place: format!("{} ({})", hotspot.location(), place.name),
+        action: hotspot.remedy.map(Remedy::action).unwrap_or_default().into(),
+    };
+    new_recommendation(profile, rule, hotspot.gain(), change, sentences.join(". "), evidence_of(hotspot))
+}
+
+/// Describes a hotspot's share of the CPU time, and its callers.
+fn describe_cost(hotspot: &Hotspot, benchmarks: usize) -> String {
+    let ReadProfile { profile, owners, .. } = hotspot.peak.read;
+    let place = hotspot.peak.place;
+    let share = hotspot.peak.share;
+    let mut text = format!("{} of the CPU time{}", format_percent(share), settings_of(profile));
+    if hotspot.is_of_adapter() {
+        text += " (in the adapter)";
+    } else if let Some(all) = owners.share(Owner::Library) {
+        text += &format!(" (the whole library has {})", format_percent(all));
+    }
+    if let Some(ns) = place.alone.ns_per_commit {
+        text +=
+            &format!(": {} per commit", quantity::in_unit(ns.value * share / place.alone.share.value, "ns"));
+    }
     // An async function and its future have the same name.
     let mut callers = place.path.clone();
     callers.dedup();
     callers.pop_if(|last| *last == place.name);
-    let path = match callers.as_slice() {
-        [] => String::new(),
-        path => format!(", called through {}", path[path.len().saturating_sub(MAX_CALLERS)..].join(" → ")),
-    };
-    let inner =
-        place.passes_on_to.as_ref().map_or(String::new(), |inner| format!(", nearly all of it in {inner}"));
-    let settings = settings_of(profile);
-    let owner = match read.owners.share(Owner::Library) {
-        _ if read.is_of_adapter(place) => " (in the adapter)".into(),
-        Some(all) => format!(" (the whole library has {})", format_percent(all)),
-        None => String::new(),
-    };
-    let reason = format!(
-        "{} of the CPU time{settings}{owner}{cost}{path}{inner}{explanation}",
-        format_percent(share.value)
-    );
-    let mut evidence = vec![Evidence {
-        what: CPU_SHARE.into(),
-        value: share.value,
-        threshold: (share.value >= WORTH_A_LOOK).then_some(WORTH_A_LOOK),
-        unit: "1".into(),
-        source: source.into(),
-    }];
-    evidence.extend(work.map(|(on, share)| Evidence {
-        what: format!("{WORK_SHARE_PREFIX}{on}"),
-        value: share,
-        threshold: Some(MIN_WORK_SHARE),
-        unit: "1".into(),
-        source: source.into(),
-    }));
-    evidence.extend(place.causes.iter().map(|(counted, count)| Evidence {
-        what: counted_label(*counted).into(),
-        value: count.value,
-        threshold: None,
-        unit: "per commit".into(),
-        source: source.into(),
-    }));
-    let is_published = ["/registry/src/", "/git/checkouts/"].iter().any(|folder| place.file.contains(folder));
-    evidence.extend(is_published.then(|| Evidence {
-        what: IN_PUBLISHED_CRATE.into(),
-        value: 1.0,
-        threshold: None,
-        unit: "1".into(),
-        source: place.krate.clone(),
-    }));
-    let worth = match places.sensitivity {
-        Some(measured) if measured.throughput.value < MIN_CPU_SENSITIVITY => describe_longest_wait(profile),
-        _ => String::new(),
-    };
-    new_recommendation(place, profile, rule, share.value, reason + &worth, action, evidence)
+    if !callers.is_empty() {
+        text +=
+            &format!(", called through {}", callers[callers.len().saturating_sub(MAX_CALLERS)..].join(" → "));
+    }
+    if benchmarks > 1 {
+        text += &format!(". The mean over {benchmarks} benchmarks is {}", format_percent(hotspot.mean_share));
+    }
+    text
 }
 
-/// Builds a recommendation for a function.
+/// Describes how a hotspot's time is divided among its lines, unless it has only one.
+fn describe_lines(hotspot: &Hotspot) -> Option<String> {
+    let place = hotspot.peak.place;
+    if place.line.is_none() && !place.file.is_empty() {
+        return Some("The compiler has given this code no line".into());
+    }
+    let [costliest, others @ ..] = &hotspot.lines[..] else { return None };
+    if others.is_empty() {
+        return None;
+    }
+    let all = hotspot.samples() as f64;
+    let mut text =
+        format!("Line {} has {} of it", costliest.line, format_percent(costliest.samples() as f64 / all));
+    for other in others.iter().take(MAX_LINES - 1).filter(|one| one.samples() as f64 >= MIN_LINE_SHARE * all)
+    {
+        text += &format!(", line {} has {}", other.line, format_percent(other.samples() as f64 / all));
+    }
+    Some(text)
+}
+
+fn evidence_of(hotspot: &Hotspot) -> Vec<Evidence> {
+    let place = hotspot.peak.place;
+    let share = hotspot.peak.share;
+    let source = &hotspot.peak.read.source;
+    let mut evidence = vec![new_evidence(CPU_SHARE, share, "1", source)];
+    if let Some((work, share)) = hotspot.main_work().filter(|(_, share)| *share >= MIN_WORK_SHARE) {
+        let what = format!("{WORK_SHARE_PREFIX}{}", work_label(work));
+        evidence
+            .push(Evidence { threshold: Some(MIN_WORK_SHARE), ..new_evidence(&what, share, "1", source) });
+    }
+    if hotspot.remedy.is_none() {
+        for (counted, count) in &place.causes {
+            evidence.push(new_evidence(counted_label(*counted), count.value, "per commit", source));
+        }
+    } else if hotspot.allocations() > 0.0 {
+        let what = counted_label(CountedEvent::Allocations);
+        evidence.push(new_evidence(what, hotspot.allocations(), "per commit", source));
+    }
+    if ["/registry/src/", "/git/checkouts/"].iter().any(|folder| place.file.contains(folder)) {
+        evidence.push(new_evidence(IN_PUBLISHED_CRATE, 1.0, "1", &place.krate));
+    }
+    evidence
+}
+
+fn new_evidence(what: &str, value: f64, unit: &str, source: &str) -> Evidence {
+    Evidence { what: what.into(), value, threshold: None, unit: unit.into(), source: source.into() }
+}
+
 fn new_recommendation(
-    place: &CodePlace,
     profile: &Attribution,
     rule: &str,
     impact: f64,
+    change: Change,
     reason: String,
-    action: String,
     evidence: Vec<Evidence>,
 ) -> Recommendation {
     Recommendation {
@@ -434,7 +368,7 @@ fn new_recommendation(
         cell: None,
         severity: Severity::Medium,
         impact,
-        change: Change::Code { place: format!("{} ({})", place.place(), place.name), action },
+        change,
         with: Default::default(),
         reason,
         evidence,
@@ -446,12 +380,12 @@ fn new_recommendation(
 }
 
 /// Describes the longest wait, which limits the load when CPU time does not.
-fn describe_longest_wait(profile: &Attribution) -> String {
+fn describe_longest_wait(profile: &Attribution) -> Option<String> {
     let longest =
         profile.waits.iter().flat_map(|waits| &waits.phases).max_by(|a, b| a.share.total_cmp(&b.share));
-    longest.map_or(String::new(), |phase| {
+    longest.map(|phase| {
         format!(
-            ". CPU time does not limit this load: {} of a request's time is spent waiting for {}",
+            "CPU time does not limit this load: {} of a request's time is spent waiting for {}",
             format_percent(phase.share),
             phase.waits_for
         )
@@ -463,67 +397,48 @@ fn describe_growth(place: &CodePlace) -> Option<String> {
     let is_more = |growth: &ValueWithInterval| growth.lower > MIN_GROWTH_FACTOR;
     if let Some(growth) = place.growth.filter(is_more) {
         return Some(format!(
-            ". This code cost {:.1} times as much per commit in the second half of the profile as in the first",
+            "This code cost {:.1} times as much per commit in the second half of the profile as in the first",
             growth.value
         ));
     }
     let (size, growth) = place.growth_with.iter().find(|(_, growth)| is_more(growth))?;
     Some(format!(
-        ". This code costs {:.1} times as much per commit with more {}",
+        "This code costs {:.1} times as much per commit with more {}",
         growth.value,
         size.in_words()
     ))
 }
 
-/// Chooses the rule that matches a function's work.
-fn diagnose(place: &CodePlace) -> Diagnosis {
-    let [costly, copies, allocations, encoding, hashing, waking, growing, ..] = CODE_RULES;
-    if let Some(explanation) = describe_growth(place) {
-        return Diagnosis {
-            rule: growing,
-            explanation,
-            action: "find out why its cost grows".into(),
-            work: None,
-        };
+/// Returns the rule whose page explains a hotspot.
+fn rule_of(hotspot: &Hotspot) -> &'static str {
+    let [costly, copies, allocations, encoding, hashing, waking, ..] = CODE_RULES;
+    let work = hotspot.main_work().filter(|(_, share)| *share >= MIN_WORK_SHARE).map(|(work, _)| work);
+    match (hotspot.remedy, work) {
+        (Some(Remedy::AvoidCopy), _) => copies,
+        (Some(Remedy::Reserve | Remedy::AvoidTemporary), _) | (_, Some(FunctionWork::Allocation)) => {
+            allocations
+        }
+        (_, Some(FunctionWork::Encoding)) => encoding,
+        (_, Some(FunctionWork::Hashing)) => hashing,
+        (_, Some(FunctionWork::Waking)) => waking,
+        _ => costly,
     }
-    let kinds = [
-        (FunctionWork::Copies, copies, "copies", "move or share the data instead of copying it"),
-        (
-            FunctionWork::Encoding,
-            encoding,
-            "encoding and decoding",
-            "encode or measure each value once, and keep the result",
-        ),
-        (
-            FunctionWork::Hashing,
-            hashing,
-            "hashes and signatures",
-            "hash or verify each value once, and keep the result",
-        ),
-        (FunctionWork::Waking, waking, "locks, channels and wake-ups", "lock or notify once for each batch"),
-        (FunctionWork::Allocation, allocations, "allocations", "reuse a buffer, or reserve its size at once"),
-        (
-            FunctionWork::Lookups,
-            costly,
-            "lookups in maps and sets",
-            "look each key up once, or index a vector instead",
-        ),
-    ];
-    let shares = kinds
-        .into_iter()
-        .filter_map(|(kind, rule, on, action)| Some((*place.work.get(&kind)?, rule, on, action)));
-    let largest = shares.max_by(|a, b| a.0.total_cmp(&b.0));
-    let explanation = largest
-        .map(|(share, _, on, _)| format!(". {} of that is spent on {on}", format_percent(share)))
-        .unwrap_or_default();
-    match largest.filter(|(share, ..)| *share >= MIN_WORK_SHARE) {
-        Some((share, rule, on, action)) => {
-            Diagnosis { rule, explanation, action: action.into(), work: Some((on, share)) }
-        }
-        None => {
-            let action = "skip its work when nothing has changed, or do it once for each batch".into();
-            Diagnosis { rule: costly, explanation, action, work: None }
-        }
+}
+
+fn work_label(work: FunctionWork) -> &'static str {
+    match work {
+        FunctionWork::Own => "its own instructions",
+        FunctionWork::Copies => "copies",
+        FunctionWork::Moves => "moving values",
+        FunctionWork::Allocation => "allocations",
+        FunctionWork::Growth => "growing a collection",
+        FunctionWork::Freeing => "dropping values",
+        FunctionWork::Encoding => "encoding and decoding",
+        FunctionWork::Hashing => "hashes and signatures",
+        FunctionWork::Lookups => "operations on maps and sets",
+        FunctionWork::Waking => "locks, channels and wake-ups",
+        FunctionWork::Storage => "logs and files",
+        FunctionWork::Network => "sockets and links",
     }
 }
 
@@ -538,7 +453,7 @@ fn counted_label(counted: CountedEvent) -> &'static str {
 }
 
 fn format_percent(share: f64) -> String {
-    format!("{:.*} %", usize::from(share < 0.01), share * 100.0)
+    format!("{:.*} %", usize::from(share < 0.095), share * 100.0)
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::{HELD_HEAP_BYTES, TOTAL_CPU_NS};
 use consensus_bench_data::results::{Change, Confidence, Evidence, Recommendation, Severity, Status};
 use consensus_bench_run::workloads::growth::{Growth, TOLERATED_FACTOR};
 
-const RULE: &str = "growing-work";
+/// The name of the rule.
+pub(crate) const GROWING_WORK: &str = "growing-work";
 /// The source of the evidence.
 pub const SOURCE: &str = "the workload at three sizes";
 
@@ -33,13 +33,8 @@ fn place_of(growth: &Growth) -> String {
 }
 
 fn recommend(growth: &Growth) -> Recommendation {
-    let action = match &growth.metric {
-        key if key == HELD_HEAP_BYTES => "allocate only what is in use, and share what is equal",
-        key if key == TOTAL_CPU_NS => {
-            "keep an index or a position, instead of going through everything each time"
-        }
-        _ => "do not repeat work that is still under way, or bound each repetition",
-    };
+    // Sizes show that a cost grows, but not its mechanism, so there is no remedy.
+    let action = "find out why this cost grows with the size";
     let evidence = Evidence {
         what: format!("factor of the {} at four times the size", growth.cost()),
         value: factor_of(growth),
@@ -48,7 +43,7 @@ fn recommend(growth: &Growth) -> Recommendation {
         source: SOURCE.into(),
     };
     Recommendation {
-        rule: RULE.into(),
+        rule: GROWING_WORK.into(),
         protocol: growth.protocol.clone(),
         scenario: growth.workload.clone(),
         cell: None,

@@ -114,6 +114,9 @@ pub fn change_in_words(one: &Recommendation) -> String {
         |name: &str| setting_owner(name).map_or_else(String::new, |owner| format!(" (a setting of {owner})"));
     let change = match &one.change {
         Change::Setting { name, from, to } => format!("set {name} from {from} to {to}{}", owner(name)),
+        Change::Code { place, action } if action.is_empty() => {
+            describe_hotspot(one).unwrap_or_else(|| place.clone())
+        }
         Change::Code { place, action } => format!("in {place}: {action}"),
         Change::Surroundings { action } => action.clone(),
     };

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::simulated::{Enough, sample_workload};
-use super::{CodePlace, EditablePackages, FunctionCosts, MeasuredLoad, ValueWithInterval};
+use super::{EditablePackages, FunctionCosts, MeasuredLoad, ValueWithInterval};
 
 /// The dimension in which a second profile is larger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -71,10 +71,8 @@ impl FunctionCosts {
     /// commit.
     pub(crate) fn compare_with(&mut self, size: Size, larger: &FunctionCosts, expected: f64) {
         for place in &mut self.functions {
-            let same = |other: &&CodePlace| {
-                (&other.krate, &other.file, &other.name) == (&place.krate, &place.file, &place.name)
-            };
-            let costs = larger.functions.iter().find(same).and_then(|other| other.alone.ns_per_commit);
+            let same = larger.functions.iter().find(|other| other.identity() == place.identity());
+            let costs = same.and_then(|other| other.alone.ns_per_commit);
             let (Some(after), Some(before)) = (costs, place.alone.ns_per_commit) else { continue };
             if before.lower > 0.0 && after.lower > 0.0 {
                 let ratio = |after: f64, before: f64| after / before / expected;

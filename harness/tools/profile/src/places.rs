@@ -15,11 +15,13 @@ use super::lines::SourceCache;
 use super::names::short_name;
 use super::sampling::{CountedEvent, LocatableSamples, SeenCauses};
 use super::sensitivity::Sensitivity;
-use super::work::{FunctionWork, classify_callees, is_derived_method, is_encoder, to_shares};
-use super::{EditablePackages, Frame, Origin, SampledLines, Size, Stack, ValueWithInterval, WorkCategory};
+use super::work::{FunctionWork, classify_callees, heap_work, is_derived_method, is_encoder, to_shares};
+use super::{
+    EditablePackages, Frame, LineCost, Origin, SampledLines, Size, Stack, ValueWithInterval, WorkCategory,
+};
 use crate::rules::kind_of;
 
-/// The number of functions that are kept, the most expensive first.
+/// The number of functions that are kept, the most expensive first. Beyond it, only those with a cost of their own are.
 const MAX_FUNCTIONS: usize = 100;
 /// A function merely forwards to a callee if at most this share of its time is spent outside that callee.
 const MAX_FORWARDER_SHARE: f64 = 0.02;
@@ -76,6 +78,9 @@ pub struct CodePlace {
     /// The kinds of work in `alone`, as shares of it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub work: BTreeMap<FunctionWork, f64>,
+    /// The parts of `alone` by line, in ascending order; empty without line tables.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lines: Vec<LineCost>,
     /// The events that the function causes per commit, excluding the author's other functions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub causes: BTreeMap<CountedEvent, ValueWithInterval>,
@@ -119,6 +124,7 @@ struct FunctionSamples {
     late: u64,
     own: u64,
     work: BTreeMap<FunctionWork, u64>,
+    lines: Vec<LineCost>,
     callees: BTreeMap<usize, u64>,
     /// The lowest sampled line, used if the line of the declaration is unknown.
     seen_line: Option<u32>,
@@ -131,6 +137,10 @@ struct AuthorStack {
     is_own: bool,
     /// The kind of work done in the callees of the innermost function.
     work: FunctionWork,
+    /// The line that the innermost function was executing.
+    line: Option<u32>,
+    /// Whether the work is the allocation for a copy.
+    copies_to_heap: bool,
     samples: u64,
     late: u64,
 }
@@ -167,33 +177,63 @@ impl FunctionCosts {
             let found =
                 FunctionCosts::from_stacks(&one.stacks, &[], &one.lines, authors, MeasuredLoad::default());
             for place in found.functions.into_iter().filter(|place| place.alone.samples > 0) {
-                let is_same = |known: &&mut CodePlace| {
-                    (&known.krate, &known.file, &known.name) == (&place.krate, &place.file, &place.name)
-                };
                 // A share's uncertainty depends on the number of samples, not on their weights.
                 let share = place.alone.share.value;
                 let (lower, upper) = wilson_interval((share * one.looks as f64).round() as u64, one.looks);
                 let count =
                     ValueWithInterval { value: share, lower: lower.min(share), upper: upper.max(share) }
                         .times(ValueWithInterval::exactly(all));
-                match self.functions.iter_mut().find(is_same) {
-                    Some(known) => drop(known.causes.insert(one.of, count)),
-                    None => self.functions.push(CodePlace {
-                        inclusive: CpuCost::NONE,
-                        alone: CpuCost::NONE,
-                        own: CpuCost::NONE,
-                        work: BTreeMap::new(),
-                        causes: [(one.of, count)].into(),
-                        passes_on_to: None,
-                        serves: None,
-                        growth: None,
-                        growth_with: BTreeMap::new(),
-                        ..place
-                    }),
+                self.entry(&place).causes.insert(one.of, count);
+                if one.of == CountedEvent::Allocations {
+                    self.add_to_lines(&place, count.value, |line| &mut line.allocations);
                 }
             }
         }
         self
+    }
+
+    /// Adds the sampled blocks, per commit, to the `count` of the lines that allocated them.
+    pub(crate) fn add_blocks(
+        &mut self,
+        blocks: &SeenCauses,
+        authors: &EditablePackages,
+        commits: u64,
+        count: fn(&mut LineCost) -> &mut f64,
+    ) {
+        let found =
+            FunctionCosts::from_stacks(&blocks.stacks, &[], &blocks.lines, authors, MeasuredLoad::default());
+        for place in found.functions.iter().filter(|place| place.alone.samples > 0) {
+            self.add_to_lines(place, place.alone.samples as f64 / commits.max(1) as f64, count);
+        }
+    }
+
+    /// Divides a function's events among the `count` of its lines, as its samples in `seen` are divided.
+    fn add_to_lines(&mut self, seen: &CodePlace, events: f64, count: fn(&mut LineCost) -> &mut f64) {
+        let known = self.entry(seen);
+        for sampled in &seen.lines {
+            let line = LineCost::entry(&mut known.lines, sampled.line);
+            line.copies_to_heap |= sampled.copies_to_heap;
+            *count(line) += events * sampled.samples() as f64 / seen.alone.samples as f64;
+        }
+    }
+
+    /// Returns the entry for a function of another profile, and appends one without costs if it is missing.
+    fn entry(&mut self, place: &CodePlace) -> &mut CodePlace {
+        let index = self.functions.iter().position(|known| known.identity() == place.identity());
+        let index = index.unwrap_or(self.functions.len());
+        if index == self.functions.len() {
+            self.functions.push(CodePlace {
+                inclusive: CpuCost::NONE,
+                alone: CpuCost::NONE,
+                own: CpuCost::NONE,
+                work: BTreeMap::new(),
+                lines: Vec::new(),
+                passes_on_to: None,
+                serves: None,
+                ..place.clone()
+            });
+        }
+        &mut self.functions[index]
     }
 
     fn from_stacks(
@@ -225,7 +265,8 @@ impl FunctionCosts {
         order.sort_by_key(|&id| {
             (Reverse(counts[id].1.inclusive), Reverse(counts[id].1.alone), counts[id].0.clone())
         });
-        order.truncate(MAX_FUNCTIONS);
+        let cheaper = order.split_off(MAX_FUNCTIONS.min(order.len()));
+        order.extend(cheaper.into_iter().filter(|&id| counts[id].1.alone > 0));
         let place = |id: usize| {
             let (function, counts_of) = &counts[id];
             let passes_on = counts_of.callees.iter().find(|(_, samples)| {
@@ -245,6 +286,7 @@ impl FunctionCosts {
                 passes_on_to: passes_on.map(|(callee, _)| counts[*callee].0.name.clone()),
                 serves: served.and_then(|served| order.iter().position(|&id| id == served)),
                 work: to_shares(&counts_of.work),
+                lines: counts_of.lines.clone(),
                 causes: BTreeMap::new(),
                 growth_with: BTreeMap::new(),
                 growth: growth_between_halves(
@@ -290,7 +332,12 @@ impl FunctionCosts {
         let costly = || self.functions.iter().filter(is_costly);
         costly()
             .filter(|place| place.alone.share.value < least && !costly().any(|inner| calls(place, inner)))
-            .map(|place| CodePlace { alone: place.inclusive, work: BTreeMap::new(), ..place.clone() })
+            .map(|place| CodePlace {
+                alone: place.inclusive,
+                work: BTreeMap::new(),
+                lines: Vec::new(),
+                ..place.clone()
+            })
             .collect()
     }
 
@@ -302,6 +349,7 @@ impl FunctionCosts {
             alone: place.alone,
             passes_on_to: Some(place.name.clone()),
             work: place.work.clone(),
+            lines: Vec::new(),
             causes: place.causes.clone(),
             growth: place.growth,
             growth_with: place.growth_with.clone(),
@@ -311,6 +359,11 @@ impl FunctionCosts {
 }
 
 impl CodePlace {
+    /// Returns the package, the file and the name, which identify the function in every profile of a program.
+    pub fn identity(&self) -> (&str, &str, &str) {
+        (&self.krate, &self.file, &self.name)
+    }
+
     /// Returns the location, such as `hotstuff_rs/src/types/validators.rs:88`, or only the package if the file is
     /// unknown.
     pub fn place(&self) -> String {
@@ -367,6 +420,8 @@ impl FunctionTable {
             functions: Vec::new(),
             is_own: false,
             work: FunctionWork::Own,
+            line: None,
+            copies_to_heap: false,
             samples: stack.samples,
             late: 0,
         };
@@ -379,6 +434,8 @@ impl FunctionTable {
             if authors.owns(frame, origin) && !is_derived_method(frame) {
                 if result.functions.is_empty() {
                     result.work = classify_callees(&stack.frames[..depth]);
+                    result.copies_to_heap =
+                        result.work == FunctionWork::Copies && heap_work(&stack.frames[..depth]).is_some();
                 }
                 result.is_own |= is_innermost;
                 let id = self.intern(frame, authors.manifest_name(origin), line(depth));
@@ -386,6 +443,9 @@ impl FunctionTable {
                 if self.closures.contains(&id) || is_encoder(frame) {
                     of_caller = of_caller.or(Some(id));
                 } else if seen.insert(id) {
+                    if result.functions.is_empty() {
+                        result.line = line(depth);
+                    }
                     result.functions.push(id);
                 }
             } else if is_harness(frame, origin) {
@@ -455,6 +515,11 @@ fn count_samples(stacks: &[AuthorStack], table: FunctionTable) -> Vec<(FunctionK
                     of.late += stack.late;
                     *of.work.entry(stack.work).or_default() += stack.samples;
                     of.own += if stack.is_own { stack.samples } else { 0 };
+                    if let Some(line) = stack.line {
+                        let line = LineCost::entry(&mut of.lines, line);
+                        *line.work.entry(stack.work).or_default() += stack.samples;
+                        line.copies_to_heap |= stack.copies_to_heap;
+                    }
                 }
             }
         }

@@ -1,6 +1,5 @@
 //! Records the build that a profile is of. A build is identified by its programs, because many working trees share a commit.
 
-use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -46,9 +45,6 @@ pub struct ProfiledBuild {
     programs: Programs,
     /// The owners of the CPU time.
     pub owners: Owners,
-    /// The blocks per commit that a function allocates and the library soon frees, by its place. Only workloads have any.
-    #[serde(default)]
-    pub temporary: BTreeMap<String, f64>,
     /// The id of the run that took the profile, with the program and the load of one of its rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken_by: Option<String>,
@@ -59,13 +55,6 @@ impl ProfiledBuild {
     pub(crate) fn write(folder: &Path, owners: Owners) -> Result<(), FileError> {
         let programs = Programs::of_this_build();
         DOCUMENT.write(&folder.join(FILE), &ProfiledBuild { programs, owners, ..ProfiledBuild::default() })
-    }
-
-    pub(crate) fn add_temporary(folder: &Path, temporary: &BTreeMap<String, f64>) -> Result<(), FileError> {
-        DOCUMENT.write(
-            &folder.join(FILE),
-            &ProfiledBuild { temporary: temporary.clone(), ..ProfiledBuild::read(folder) },
-        )
     }
 
     /// Records that a run has taken the profile in this folder.

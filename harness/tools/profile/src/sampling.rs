@@ -63,7 +63,7 @@ pub struct Sampling {
 /// The result of sampling.
 #[derive(Clone, Debug, Default)]
 pub struct Samples {
-    /// The distinct stacks of each thread.
+    /// The stacks of each thread. Those that differ in a line are kept apart.
     pub stacks: Vec<Stack>,
     /// The requested samples per CPU second.
     pub asked_per_s: f64,
@@ -140,10 +140,19 @@ impl Sampling {
         // pprof does not keep the order of its samples.
         let is_late = |index: usize| if is_pprof { index % 2 == 1 } else { index >= ticks.len() / 2 };
         let late = ticks.iter().enumerate().filter(|(index, _)| is_late(*index));
-        let (of_second_half, _) = symbolizer.stacks(late.map(|(_, tick)| tick.clone()));
-        let (by_lines, their_lines): (Vec<_>, _) =
-            symbolizer.stacks_by_line(ticks.clone()).into_iter().unzip();
-        let (stacks, lines) = symbolizer.stacks(ticks);
+        let of_second_half = symbolizer.stacks_by_line(late.map(|(_, tick)| tick.clone()));
+        let by_line = symbolizer.stacks_by_line(ticks);
+        // Both lists are sorted in the same order.
+        let mut of_second_half = of_second_half.into_iter().peekable();
+        let late = by_line.iter().map(|(stack, lines)| {
+            let same = of_second_half.next_if(|(late, its_lines)| {
+                (&late.thread, &late.frames, its_lines) == (&stack.thread, &stack.frames, lines)
+            });
+            same.map_or(0, |(late, _)| late.samples)
+        });
+        let late = late.collect();
+        let (stacks, lines): (Vec<Stack>, _) = by_line.into_iter().unzip();
+        let lines = SampledLines::of(lines);
         // A process that waits for cores shares their caches too, which distorts its costs.
         let disturbed = waited.and_then(|waited| run_delay_warning(waited as f64 / 1e9 / wall_s));
         let process = cpu.map(|cpu| Duration::from_nanos(cpu.process_ns).mul_f64(measured_share));
@@ -153,25 +162,13 @@ impl Sampling {
                 .chain(line_tables_warning(&stacks))
                 .chain(loss_warning(&stacks))
                 .collect(),
-            encoded: encoding::encode_pprof(
-                &by_lines,
-                &SampledLines::of(their_lines),
-                process,
-                self.started_at,
-                length,
-            ),
+            encoded: encoding::encode_pprof(&stacks, &lines, process, self.started_at, length),
             stacks,
             asked_per_s: f64::from(self.asked_per_s),
             cpu_s: process.map(|cpu| cpu.as_secs_f64()),
             wall_s,
         };
-        // Both lists are sorted in the same order.
-        let mut of_second_half = of_second_half.into_iter().peekable();
-        let late = samples.stacks.iter().map(|stack| {
-            let is_it = |late: &Stack| (&late.thread, &late.frames) == (&stack.thread, &stack.frames);
-            of_second_half.next_if(is_it).map_or(0, |late| late.samples)
-        });
-        Ok(LocatableSamples { late: late.collect(), lines, samples })
+        Ok(LocatableSamples { late, lines, samples })
     }
 }
 
@@ -213,16 +210,9 @@ impl Symbolizer {
             .clone()
     }
 
-    /// Resolves weighted samples into distinct stacks of functions, and returns those with their lines.
+    /// Resolves weighted samples into stacks of functions, and returns those with their lines.
     fn stacks(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> (Vec<Stack>, SampledLines) {
-        let mut by_lines = self.stacks_by_line(ticks);
-        // Merge stacks that differ only in their lines, because one line is enough to locate each function.
-        by_lines.dedup_by(|(later, _), (first, _)| {
-            let is_same = (&later.thread, &later.frames) == (&first.thread, &first.frames);
-            first.samples += if is_same { later.samples } else { 0 };
-            is_same
-        });
-        let (stacks, lines) = by_lines.into_iter().unzip();
+        let (stacks, lines) = self.stacks_by_line(ticks).into_iter().unzip();
         (stacks, SampledLines::of(lines))
     }
 

@@ -1,6 +1,6 @@
 //! Takes one CPU profile, from launching a cluster to writing the files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,10 +12,11 @@ use protocol_core::Counters;
 use super::owners::OwnedStacks;
 use super::sampling::ShortLived;
 use super::simulated::SampledEvents;
+use super::work::heap_work;
 use super::{
-    Attribution, CountedEvent, EditablePackages, FunctionCosts, LoadRecord, LocatableSamples, Owner,
-    PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledBuild, ProfiledLoad, ProfiledWorkload, Samples,
-    Sampling, WatchedLoad, attribute, over_floor, simulated, watch_load,
+    Attribution, EditablePackages, FunctionCosts, FunctionWork, LoadRecord, LocatableSamples, Owner,
+    PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledLoad, ProfiledWorkload, Samples, Sampling,
+    SeenCauses, Stack, WatchedLoad, attribute, over_floor, simulated, watch_load,
 };
 
 /// A profile that has not been written yet.
@@ -29,7 +30,6 @@ pub struct TakenProfile {
     /// The replicas' counters during the profile.
     pub counters: Counters,
     samples: Samples,
-    temporary: BTreeMap<String, f64>,
 }
 
 /// Profiles a load for `time`, with logs below `folder`.
@@ -55,29 +55,37 @@ pub fn profile_benchmark(job: &Job, time: Duration, folder: &Path) -> Result<Tak
     let mut taken = profile_of(job, ProfiledLoad::Other, watched);
     if let Some(SampledEvents { seen, short_lived, commits }) = events {
         taken.places = taken.places.with_causes(&seen, &taken.authors, commits);
-        taken.temporary = temporary_blocks(short_lived, &taken, commits);
+        add_short_lived(&mut taken, &short_lived, commits);
     }
     Ok(taken)
 }
 
-/// Returns the short-lived blocks per commit that each function allocates and the library frees again.
-fn temporary_blocks(blocks: ShortLived, taken: &TakenProfile, commits: u64) -> BTreeMap<String, f64> {
-    let ShortLived { mut allocated, freed } = blocks;
-    let owned = OwnedStacks::of(&freed);
-    let by_library: BTreeSet<&String> = freed
-        .iter()
-        .filter(|stack| owned.owner_of_stack(stack) == Owner::Library)
-        .map(|stack| &stack.thread)
-        .collect();
-    for stack in allocated.stacks.iter_mut().filter(|stack| !by_library.contains(&stack.thread)) {
+/// Adds to each line the short-lived blocks that it allocates: those that the library frees, and those that are outgrown.
+fn add_short_lived(taken: &mut TakenProfile, ShortLived { allocated, freed }: &ShortLived, commits: u64) {
+    let owned = OwnedStacks::of(freed);
+    let mut dropped = stacks_doing(FunctionWork::Freeing, freed);
+    dropped.retain(|stack| owned.owner_of_stack(stack) == Owner::Library);
+    let outgrown = stacks_doing(FunctionWork::Growth, freed);
+    taken
+        .places
+        .add_blocks(&ended_by(allocated, &dropped), &taken.authors, commits, |line| &mut line.temporary);
+    taken
+        .places
+        .add_blocks(&ended_by(allocated, &outgrown), &taken.authors, commits, |line| &mut line.outgrown);
+}
+
+fn stacks_doing(work: FunctionWork, stacks: &[Stack]) -> Vec<&Stack> {
+    stacks.iter().filter(|stack| heap_work(&stack.frames) == Some(work)).collect()
+}
+
+/// Returns the allocations of the blocks that these stacks have freed or enlarged. The others lose their frames.
+fn ended_by(allocated: &SeenCauses, ends: &[&Stack]) -> SeenCauses {
+    let blocks: BTreeSet<&String> = ends.iter().map(|stack| &stack.thread).collect();
+    let mut ended = allocated.clone();
+    for stack in ended.stacks.iter_mut().filter(|stack| !blocks.contains(&stack.thread)) {
         stack.frames.clear();
     }
-    let places = FunctionCosts::default().with_causes(&[allocated], &taken.authors, commits);
-    places
-        .functions
-        .iter()
-        .filter_map(|place| Some((place.place(), place.causes.get(&CountedEvent::Allocations)?.value)))
-        .collect()
+    ended
 }
 
 fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSamples>) -> TakenProfile {
@@ -92,11 +100,11 @@ fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSampl
     }
     attribution.waits = record.waits;
     attribution.runtime = record.runtime;
-    TakenProfile { attribution, places, authors, counters, samples: seen.samples, temporary: BTreeMap::new() }
+    TakenProfile { attribution, places, authors, counters, samples: seen.samples }
 }
 
 /// Returns the stacks of a profile.
-pub(crate) fn stacks_of(profile: &TakenProfile) -> &[super::Stack] {
+pub(crate) fn stacks_of(profile: &TakenProfile) -> &[Stack] {
     &profile.samples.stacks
 }
 
@@ -105,7 +113,6 @@ impl TakenProfile {
     pub fn write(&self, run_folder: &Path) -> Result<ProfileFiles, ProfileError> {
         let files = ProfileFiles::write(&run_folder.join(PROFILE_FOLDER), &self.samples, &self.attribution)?;
         files.write_places(&self.places)?;
-        ProfiledBuild::add_temporary(&files.folder, &self.temporary)?;
         Ok(files)
     }
 }

@@ -1,5 +1,6 @@
-//! Classifies the work that a function's callees do for it, such as copying, allocating, encoding or hashing. This
-//! suggests what kind of change would help.
+//! Classifies the work that a function's callees do for it, such as copying, allocating, encoding or hashing. Work
+//! that looks alike at the top of a stack is told apart by its callers: the allocator also frees, and `memcpy` also
+//! moves values and the contents of a growing collection.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +18,16 @@ use super::{Frame, Origin, WorkCategory};
 pub enum FunctionWork {
     /// The function's own instructions, including small helpers of the standard library.
     Own,
-    /// Copying values and bytes, including allocations for the copies.
+    /// Cloning values and copying slices, including allocations for the copies.
     Copies,
+    /// Moving large values, or the elements within a collection.
+    Moves,
     /// Other heap allocations.
     Allocation,
+    /// Enlarging a collection, which includes moving its contents.
+    Growth,
+    /// Dropping values and freeing their memory.
+    Freeing,
     /// Serializing and parsing messages and records.
     Encoding,
     /// Hashes, checksums and signatures.
@@ -36,17 +43,20 @@ pub enum FunctionWork {
 }
 
 /// The functions that make copies, by the last segment of their names.
-const COPY_FUNCTIONS: [&str; 9] = [
-    "clone",
-    "clone_from",
-    "cloned",
-    "to_vec",
-    "to_owned",
-    "extend_from_slice",
-    "copy_from_slice",
-    "memcpy",
-    "memmove",
+const COPY_FUNCTIONS: [&str; 7] =
+    ["clone", "clone_from", "cloned", "to_vec", "to_owned", "extend_from_slice", "copy_from_slice"];
+/// The functions with which the standard library enlarges a collection.
+const GROWTH_FUNCTIONS: [&str; 7] = [
+    "finish_grow",
+    "grow",
+    "grow_amortized",
+    "grow_exact",
+    "grow_one",
+    "handle_capacity_increase",
+    "reserve_rehash",
 ];
+/// The functions that drop a value, by the version of the compiler.
+const DROP_FUNCTIONS: [&str; 2] = ["drop_in_place", "drop_glue"];
 /// The trait methods that are usually derived.
 const DERIVED_METHODS: [&str; 10] =
     ["clone", "clone_from", "eq", "ne", "cmp", "partial_cmp", "fmt", "default", "serialize", "deserialize"];
@@ -90,41 +100,92 @@ pub(super) fn classify_callees(frames: &[Frame]) -> FunctionWork {
     if frames.iter().any(is_encoder) {
         return FunctionWork::Encoding;
     }
-    if frames.iter().any(is_copy_function) {
+    let heap = heap_work(frames);
+    if let Some(work @ (FunctionWork::Freeing | FunctionWork::Growth)) = heap {
+        return work;
+    }
+    if frames.iter().any(|frame| is_named(frame, &GROWTH_FUNCTIONS) && Origin::of(frame).is_standard()) {
+        // An empty collection gets its first block through the same functions.
+        return heap.unwrap_or(FunctionWork::Growth);
+    }
+    if is_copying(frames) {
         return FunctionWork::Copies;
     }
-    let is_in = |parts: &[&str]| {
-        frames.iter().any(|frame| {
-            let is_standard = Origin::of(frame).is_standard() || Origin::of(frame).krate.is_empty();
-            parts.iter().any(|part| {
-                (is_standard && frame.file.contains(part))
-                    || frame.function.contains(part)
-                    || Origin::of(frame).krate == *part
-            })
-        })
-    };
     let kind = frames.iter().find_map(|frame| kind_of(frame, Origin::of(frame)));
     match kind {
         Some(WorkCategory::Allocation) => FunctionWork::Allocation,
-        Some(WorkCategory::Encoding) => FunctionWork::Encoding,
-        // Maps hash their keys.
-        Some(WorkCategory::HashingAndCrypto) if is_in(&LOOKUP_MODULES) => FunctionWork::Lookups,
-        Some(WorkCategory::HashingAndCrypto) => FunctionWork::Hashing,
         Some(WorkCategory::Runtime) => FunctionWork::Waking,
+        _ if is_in(frames, &LOCK_MODULES) => FunctionWork::Waking,
+        _ if frames.iter().any(|frame| is_named(frame, &DROP_FUNCTIONS)) => FunctionWork::Freeing,
+        Some(WorkCategory::Encoding) => FunctionWork::Encoding,
         Some(WorkCategory::Storage) => FunctionWork::Storage,
         Some(WorkCategory::Network) => FunctionWork::Network,
-        _ if is_in(&LOCK_MODULES) => FunctionWork::Waking,
-        _ if is_in(&LOOKUP_MODULES) => FunctionWork::Lookups,
+        // Maps hash their keys.
+        _ if is_in(frames, &LOOKUP_MODULES) => FunctionWork::Lookups,
+        Some(WorkCategory::HashingAndCrypto) => FunctionWork::Hashing,
+        _ if frames.first().is_some_and(is_memmove) => FunctionWork::Moves,
         _ => FunctionWork::Own,
     }
 }
 
-fn is_copy_function(frame: &Frame) -> bool {
-    let name = frame.function.as_str();
-    if name.starts_with("__mem") {
-        return name.starts_with("__memcpy") || name.starts_with("__memmove");
+/// Returns what the allocator does on a stack, or `None` if the stack is not in the allocator. The outermost name
+/// decides, because `realloc` allocates and frees, and `malloc` tidies up freed blocks.
+pub(super) fn heap_work(frames: &[Frame]) -> Option<FunctionWork> {
+    let in_allocator =
+        frames.iter().filter(|frame| kind_of(frame, Origin::of(frame)) == Some(WorkCategory::Allocation));
+    in_allocator.rev().find_map(|frame| match last_segment(frame) {
+        name if ["dealloc", "free", "shrink"].iter().any(|part| name.contains(part)) => {
+            Some(FunctionWork::Freeing)
+        }
+        name if name.contains("realloc") => Some(FunctionWork::Growth),
+        name if name.contains("alloc") => Some(FunctionWork::Allocation),
+        _ => None,
+    })
+}
+
+/// Returns whether the caller of these frames has asked for a copy. It has not if a library makes the copy for its
+/// own work, as a hash function does for its buffer, or if it only clones a handle to shared data.
+fn is_copying(frames: &[Frame]) -> bool {
+    for frame in frames.iter().rev() {
+        let origin = Origin::of(frame);
+        if is_named(frame, &COPY_FUNCTIONS) {
+            return !is_shared_handle(frame, origin);
+        }
+        if !matches!(kind_of(frame, origin), None | Some(WorkCategory::ProtocolLogic | WorkCategory::Harness))
+        {
+            return false;
+        }
     }
-    COPY_FUNCTIONS.contains(&last_segment(frame).as_str())
+    false
+}
+
+/// Returns whether a function clones an `Arc`, an `Rc` or a `Bytes`.
+fn is_shared_handle(frame: &Frame, origin: Origin<'_>) -> bool {
+    let is_handle = origin.krate == "bytes"
+        || origin.krate == "alloc" && ["src/sync.rs", "src/rc.rs"].contains(&origin.file);
+    is_handle && is_named(frame, &["clone"])
+}
+
+fn is_named(frame: &Frame, names: &[&str]) -> bool {
+    names.iter().any(|name| frame.function.contains(name)) && names.contains(&last_segment(frame).as_str())
+}
+
+/// Returns whether a frame is in one of these crates, or modules of the standard library. Atomics share a folder's
+/// name with the locks, and are left out.
+fn is_in(frames: &[Frame], parts: &[&str]) -> bool {
+    frames.iter().filter(|frame| !frame.file.ends_with("src/sync/atomic.rs")).any(|frame| {
+        let origin = Origin::of(frame);
+        let is_standard = origin.is_standard() || origin.krate.is_empty();
+        // A function's type parameters say nothing about its work.
+        let name = frame.function.split('<').find(|part| !part.is_empty()).unwrap_or_default();
+        parts.iter().any(|part| {
+            is_standard && frame.file.contains(part) || name.contains(part) || origin.krate == *part
+        })
+    })
+}
+
+fn is_memmove(frame: &Frame) -> bool {
+    ["memcpy", "memmove"].iter().any(|name| frame.function.trim_start_matches('_').starts_with(name))
 }
 
 /// Converts counts to shares of their total.
@@ -149,7 +210,7 @@ mod tests {
         for (frames, expected) in [
             (vec![], FunctionWork::Own),
             (vec![("next", "/rustc/1/library/core/src/slice/iter.rs")], FunctionWork::Own),
-            (vec![("__memmove_avx_unaligned_erms", "")], FunctionWork::Copies),
+            (vec![("__memmove_avx_unaligned_erms", "")], FunctionWork::Moves),
             (
                 vec![
                     ("malloc", ""),
@@ -178,6 +239,33 @@ mod tests {
             ),
             (vec![("insert", "/rustc/1/library/alloc/src/collections/btree/map.rs")], FunctionWork::Lookups),
             (vec![("write_to", "/c/registry/src/i/protobuf-2.28.0/src/stream.rs")], FunctionWork::Encoding),
+        ] {
+            assert_eq!(classify(&frames), expected, "{frames:?}");
+        }
+    }
+
+    #[test]
+    fn freeing_is_not_allocating_and_growing_is_not_copying() {
+        let memmove = ("__memmove_avx_unaligned_erms", "");
+        let malloc = ("malloc", "");
+        let grow = ("grow_one<u8>", "/rustc/1/library/alloc/src/raw_vec/mod.rs");
+        let vec = "/rustc/1/library/alloc/src/vec/mod.rs";
+        let deque = "/rustc/1/library/alloc/src/collections/vec_deque/mod.rs";
+        let drop = ("drop_in_place<hashbrown::HashMap<u8, u8>>", "/rustc/1/library/core/src/ptr/mod.rs");
+        let atomic = ("fetch_add", "/rustc/1/library/core/src/sync/atomic.rs");
+        for (frames, expected) in [
+            (vec![("_int_free", ""), ("cfree", ""), drop, ("truncate", vec)], FunctionWork::Freeing),
+            (vec![drop, ("truncate", vec)], FunctionWork::Freeing),
+            (vec![("_int_free", ""), malloc], FunctionWork::Allocation),
+            (vec![memmove, ("handle_capacity_increase", deque), ("push_back", deque)], FunctionWork::Growth),
+            (vec![memmove, ("realloc", ""), grow, ("extend_from_slice", vec)], FunctionWork::Growth),
+            (vec![malloc, ("realloc", ""), grow], FunctionWork::Growth),
+            (vec![malloc, grow, ("push", vec)], FunctionWork::Allocation),
+            (vec![memmove, ("extend_from_slice", vec)], FunctionWork::Copies),
+            (vec![memmove, ("remove", vec)], FunctionWork::Moves),
+            (vec![memmove, ("copy_from_slice", vec), ("blake3::Hasher::update", "")], FunctionWork::Hashing),
+            (vec![atomic, ("clone<u8>", "/rustc/1/library/alloc/src/sync.rs")], FunctionWork::Own),
+            (vec![atomic, ("bytes::Bytes::clone", ""), ("to_vec", vec)], FunctionWork::Copies),
         ] {
             assert_eq!(classify(&frames), expected, "{frames:?}");
         }

@@ -1,12 +1,12 @@
 use std::collections::BTreeMap;
 
-use crate::measured::describe_hotspot;
+use crate::measured::{change_in_words, describe_hotspot};
 use crate::text::text;
 
 use super::*;
 use consensus_bench_profile::{
-    CpuCost, Frame, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, ProfiledWorkload, Samples, Sensitivity, Size,
-    Stack, attribute,
+    CpuCost, Frame, LineCost, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, ProfiledWorkload, Samples, Sensitivity,
+    Size, Stack, attribute,
 };
 
 fn place(name: &str, share: f64, work: &[(FunctionWork, f64)]) -> CodePlace {
@@ -27,10 +27,47 @@ fn place(name: &str, share: f64, work: &[(FunctionWork, f64)]) -> CodePlace {
         passes_on_to: None,
         serves: None,
         work: work.iter().copied().collect(),
+        lines: Vec::new(),
         causes: BTreeMap::new(),
         growth: None,
         growth_with: BTreeMap::new(),
     }
+}
+
+/// Returns a line with these samples, of 1,000 in its profile.
+fn line(line: u32, work: &[(FunctionWork, u64)]) -> LineCost {
+    LineCost { line, work: work.iter().copied().collect(), ..LineCost::default() }
+}
+
+fn cloning(number: u32, samples: u64) -> LineCost {
+    LineCost { copies_to_heap: true, allocations: 2.0, ..line(number, &[(FunctionWork::Copies, samples)]) }
+}
+
+fn with_lines(name: &str, lines: Vec<LineCost>) -> CodePlace {
+    let samples: u64 = lines.iter().map(LineCost::samples).sum();
+    let mut function = CodePlace { lines, ..place(name, samples as f64 / 1_000.0, &[]) };
+    function.alone.samples = samples;
+    function
+}
+
+/// Returns a profile in which the library has 15 % of the time, and the crate `mine` is the adapter.
+fn read(scenario: &str, functions: Vec<CodePlace>) -> ReadProfile {
+    let mut profile = profile();
+    profile.profiled.scenario = scenario.into();
+    let samples = [(Owner::Library, 15), (Owner::Harness, 85)].into();
+    ReadProfile {
+        profile,
+        places: FunctionCosts { functions, ..FunctionCosts::default() },
+        owners: Owners { samples, adapters: ["mine".into()].into() },
+        source: String::new(),
+    }
+}
+
+/// Returns the headings of the ranked advice, without the file.
+fn headings(profiles: &[ReadProfile]) -> Vec<String> {
+    let mut advice = of_profiles(profiles);
+    crate::advice::rank(&mut advice);
+    advice.iter().map(|one| change_in_words(one).replace("raft/src/raft.rs:", "")).collect()
 }
 
 fn of_profile(profile: &Attribution, places: &FunctionCosts, source: &str) -> Vec<Recommendation> {
@@ -38,7 +75,6 @@ fn of_profile(profile: &Attribution, places: &FunctionCosts, source: &str) -> Ve
         profile: profile.clone(),
         places: places.clone(),
         owners: Owners::default(),
-        temporary: BTreeMap::new(),
         source: source.into(),
     }])
 }
@@ -75,7 +111,8 @@ fn functions_kind_of_work_selects_the_rule() {
     };
     for (place, expected) in [
         (place("own", 0.3, &[(FunctionWork::Own, 0.7), (FunctionWork::Copies, 0.3)]), "costly-function"),
-        (place("copies", 0.3, &[(FunctionWork::Copies, 0.5)]), "avoidable-copies"),
+        (with_lines("copies", vec![cloning(820, 300)]), "avoidable-copies"),
+        (place("frees", 0.3, &[(FunctionWork::Freeing, 0.9)]), "costly-function"),
         (place("encodes", 0.3, &[(FunctionWork::Encoding, 0.5)]), "serialisation-heavy"),
         (place("hashes", 0.3, &[(FunctionWork::Hashing, 0.9)]), "hashing-heavy"),
         (place("locks", 0.3, &[(FunctionWork::Waking, 0.9)]), "lock-per-command"),
@@ -91,7 +128,7 @@ fn functions_kind_of_work_selects_the_rule() {
     assert_eq!(rules(vec![place("cheap", 0.049, &[])]), [""; 0], "nothing costs more than 5 %");
     assert_eq!(
         rules((0..9).map(|index| place(&format!("f{index}"), 0.06, &[])).collect()).len(),
-        MAX_FUNCTIONS
+        hotspots::MAX_HOTSPOTS
     );
 }
 
@@ -102,12 +139,7 @@ fn advice_says_where_and_what_it_costs() {
         p99: ValueWithInterval::exactly(1.0),
     };
     let told = |throughput| {
-        let mut copies = place("send_append", 0.3, &[(FunctionWork::Copies, 0.8)]);
-        copies.causes = [
-            (CountedEvent::Messages, ValueWithInterval::exactly(2.0)),
-            (CountedEvent::Allocations, ValueWithInterval::exactly(12.4)),
-        ]
-        .into();
+        let copies = with_lines("send_append", vec![cloning(820, 100), cloning(831, 200)]);
         let places = FunctionCosts {
             functions: vec![copies],
             sensitivity: Some(sensitivity(throughput)),
@@ -120,20 +152,14 @@ fn advice_says_where_and_what_it_costs() {
 }
 
 #[test]
-fn hashing_hotspot_gets_its_share_but_no_prediction() {
+fn hashing_hotspot_gets_its_share_but_no_remedy_or_prediction() {
     let places = FunctionCosts {
         functions: vec![place("digest", 0.16, &[(FunctionWork::Hashing, 0.9)])],
         ..FunctionCosts::default()
     };
     let [one] = &of_profile(&profile(), &places, "profile 1")[..] else { panic!("one hotspot") };
     let place = "raft/src/raft.rs:812 (digest)";
-    assert_eq!(
-        one.change,
-        Change::Code {
-            place: place.into(),
-            action: "hash or verify each value once, and keep the result".into()
-        }
-    );
+    assert_eq!(one.change, Change::Code { place: place.into(), action: String::new() });
     assert_eq!((one.rule.as_str(), &one.expected), ("hashing-heavy", &None));
     assert_eq!(
         describe_hotspot(one).unwrap(),
@@ -173,73 +199,80 @@ fn summary_line_names_top_hotspot_or_profile_command() {
 }
 
 #[test]
-fn the_library_comes_first_and_each_function_once() {
-    let read = |scenario: &str, functions| {
-        let mut profile = profile();
-        profile.profiled.scenario = scenario.into();
-        let owners = Owners {
-            samples: [(Owner::Library, 15), (Owner::Harness, 85)].into(),
-            adapters: ["mine".into()].into(),
-        };
-        ReadProfile {
-            profile,
-            places: FunctionCosts { functions, ..FunctionCosts::default() },
-            owners,
-            temporary: BTreeMap::new(),
-            source: String::new(),
-        }
-    };
+fn the_library_comes_first_by_its_gain_and_each_function_once() {
     let of_adapter = CodePlace { krate: "mine".into(), ..place("entries", 0.2, &[]) };
+    let send = |samples| with_lines("send", vec![cloning(820, samples)]);
     let mut advice = of_profiles(&[
-        read("idle", vec![of_adapter, place("tick", 0.04, &[]), place("send", 0.02, &[])]),
-        read("loss", vec![place("send", 0.03, &[(FunctionWork::Copies, 0.9)]), place("rare", 0.005, &[])]),
+        read("idle", vec![of_adapter, place("tick", 0.06, &[]), send(20)]),
+        read("loss", vec![send(30), place("rare", 0.005, &[])]),
     ]);
     crate::advice::rank(&mut advice);
     let ranked: Vec<_> = advice.iter().map(|one| (one.scenario.as_str(), cpu_share(one).unwrap())).collect();
-    assert_eq!(ranked, [("loss", 0.03), ("idle", 0.04), ("idle", 0.2)]);
+    assert_eq!(ranked, [("loss", 0.03), ("idle", 0.06), ("idle", 0.2)]);
 }
 
 #[test]
-fn a_hotspot_gets_no_second_item_for_its_temporary_blocks_or_its_messages() {
-    let causes =
-        [CountedEvent::Allocations, CountedEvent::Messages].map(|of| (of, ValueWithInterval::exactly(9.0)));
-    let hot = CodePlace { causes: causes.into(), ..place("send", 0.3, &[]) };
-    let functions = vec![hot.clone(), CodePlace { line: Some(4), ..hot.clone() }];
-    let read = ReadProfile {
-        profile: profile(),
-        temporary: [(functions[1].place(), 9.0)].into(),
-        places: FunctionCosts {
-            functions,
-            all: Some(hot.alone),
-            over_floor: [(CountedEvent::Messages, 9.0)].into(),
-            ..FunctionCosts::default()
-        },
-        owners: Owners::default(),
-        source: String::new(),
-    };
+fn a_hotspot_gets_no_second_item_for_its_messages() {
+    let causes = [(CountedEvent::Messages, ValueWithInterval::exactly(9.0))].into();
+    let hot = CodePlace { causes, ..place("send", 0.3, &[]) };
+    let mut read = read("loss", vec![hot.clone()]);
+    read.places.all = Some(hot.alone);
+    read.places.over_floor = [(CountedEvent::Messages, 9.0)].into();
     assert_eq!(of_profiles(&[read]).len(), 1);
 }
 
 #[test]
-fn a_cheap_function_that_frees_its_own_blocks_gets_the_last_place() {
-    let function = |line: u32, share: f64| CodePlace {
-        line: Some(line),
-        causes: [(CountedEvent::Allocations, ValueWithInterval::exactly(1.0))].into(),
-        ..place(&format!("f{line}"), share, &[])
-    };
-    let shares_with = |blocks: f64| -> Vec<f64> {
-        let inlined = CodePlace { line: Some(4), ..place("len", 0.001, &[]) };
-        let functions =
-            vec![function(1, 0.3), function(2, 0.2), function(3, 0.1), function(4, 0.01), inlined];
-        let read = ReadProfile {
-            profile: profile(),
-            temporary: [(functions[3].place(), blocks)].into(),
-            places: FunctionCosts { functions, ..FunctionCosts::default() },
-            owners: Owners::default(),
-            source: String::new(),
-        };
-        of_profiles(&[read]).iter().filter_map(cpu_share).collect()
-    };
-    assert_eq!(shares_with(1.0), [0.3, 0.2, 0.01]);
-    assert_eq!(shares_with(0.1), [0.3, 0.2, 0.1]);
+fn a_remedy_needs_evidence_of_its_mechanism() {
+    use FunctionWork::{Allocation, Copies, Freeing, Growth, Hashing, Lookups, Own};
+    let doing = |work| LineCost { allocations: 1.0, ..line(830, &[(work, 100)]) };
+    let only_named = |work: &str| format!("830 (f) takes 10 % of the CPU time, 100 % of that for {work}");
+    for (costly, expected) in [
+        (cloning(830, 100), "in 830 (f): borrow, move or share the value instead of copying it".into()),
+        (doing(Copies), only_named("copies")),
+        (
+            LineCost { temporary: 0.9, ..doing(Allocation) },
+            "in 830 (f): do without the temporary allocation, or reuse it".into(),
+        ),
+        (LineCost { temporary: 0.2, ..doing(Allocation) }, only_named("allocations")),
+        (LineCost { temporary: 0.9, ..doing(Freeing) }, only_named("dropping values")),
+        (
+            LineCost { outgrown: 0.7, ..doing(Growth) },
+            "in 830 (f): reserve the collection's size at once".into(),
+        ),
+        (doing(Growth), only_named("growing a collection")),
+        (doing(Hashing), only_named("hashes and signatures")),
+        (doing(Lookups), only_named("operations on maps and sets")),
+        (doing(Own), "830 (f) takes 10 % of the CPU time".into()),
+    ] {
+        assert_eq!(headings(&[read("idle", vec![with_lines("f", vec![costly])])]), [expected]);
+    }
+}
+
+/// No single profile has enough samples of the clone, its function mostly does other work, and three others cost more.
+#[test]
+fn a_small_clone_in_every_benchmark_is_found_on_its_line() {
+    let own = |number, samples| line(number, &[(FunctionWork::Own, samples)]);
+    let functions = vec![
+        with_lines("a", vec![own(1, 10), own(2, 40)]),
+        with_lines("b", vec![own(3, 40)]),
+        with_lines("step", vec![own(813, 30), cloning(840, 5)]),
+    ];
+    let profiles: Vec<_> = (0..8).map(|index| read(&format!("w{index}"), functions.clone())).collect();
+    assert_eq!(
+        headings(&profiles),
+        [
+            "2 (a) takes 5 % of the CPU time",
+            "3 (b) takes 4 % of the CPU time",
+            "in 840 (step): borrow, move or share the value instead of copying it"
+        ]
+    );
+    assert_eq!(headings(&profiles[..1])[2], "813 (step) takes 3 % of the CPU time");
+}
+
+#[test]
+fn a_cost_in_every_benchmark_comes_before_a_larger_one_in_a_single_benchmark() {
+    let mut profiles: Vec<_> =
+        (0..4).map(|index| read(&format!("w{index}"), vec![place("always", 0.05, &[])])).collect();
+    profiles[0].places.functions.push(place("once", 0.1, &[]));
+    assert!(headings(&profiles)[0].contains("always"), "{:?}", headings(&profiles));
 }

@@ -296,3 +296,40 @@ fn client_code_is_not_attributed_to_the_author() {
     let found = places(vec![stack(&[tracker], 30), stack(&[client], 20), stack(&[], 50)], Vec::new());
     assert_eq!((found.all.unwrap().samples, named(&found, "step").alone.samples), (50, 50));
 }
+
+#[test]
+fn each_line_has_its_own_work_and_allocations() {
+    let votes = format!("{LIBRARY}/votes.rs");
+    let collect = ("collect", votes.as_str());
+    let clone = ("clone<u64>", "/rustc/1/library/alloc/src/vec/mod.rs");
+    let cloning = stack(&[("malloc", ""), clone, collect], 6);
+    let freeing = stack(&[("cfree", ""), collect], 3);
+    let found = places(
+        vec![cloning.clone(), freeing, stack(&[clone, collect], 2)],
+        vec![vec![0, 1, 14], vec![0, 20], vec![1, 12]],
+    );
+    let seen = SeenCauses {
+        of: CountedEvent::Allocations,
+        all: 600,
+        stacks: vec![cloning],
+        lines: SampledLines::of(vec![vec![0, 1, 14]]),
+        looks: 6,
+    };
+    let authors = EditablePackages::default();
+    let mut found = found.with_causes(std::slice::from_ref(&seen), &authors, 100);
+    found.add_blocks(&seen, &authors, 2, |line| &mut line.temporary);
+    let cost = |line, work, samples| LineCost { line, work: [(work, samples)].into(), ..LineCost::default() };
+    assert_eq!(
+        named(&found, "collect").lines,
+        [
+            cost(12, FunctionWork::Copies, 2),
+            LineCost {
+                copies_to_heap: true,
+                allocations: 6.0,
+                temporary: 3.0,
+                ..cost(14, FunctionWork::Copies, 6)
+            },
+            cost(20, FunctionWork::Freeing, 3),
+        ]
+    );
+}

@@ -43,7 +43,8 @@ impl CountedEvent {
 
 /// The initial sampling interval of each kind of event. Frequent kinds are sampled less often.
 const INITIAL_INTERVALS: [u64; 4] = [32, 8, 1, 4];
-/// A block is short-lived if one of its size is freed within this many further allocations.
+/// A block is short-lived if one of its size is freed, or one of twice its size is allocated, within this many
+/// further allocations.
 const SHORT_LIFE: u64 = 16;
 /// The sampling rate halves after this many samples.
 const SAMPLES_PER_HALVING: u64 = 500;
@@ -111,7 +112,7 @@ struct EventSample {
     weight: u64,
     bytes: u64,
     addresses: Vec<usize>,
-    /// The stack that freed a short-lived block. It is empty for other events.
+    /// The stack that freed a short-lived block, or that may have doubled it. It is empty for other events.
     freed_at: Vec<usize>,
 }
 
@@ -245,6 +246,10 @@ fn on_event(what: Caused) {
         _ => (3, 0),
     };
     unless_sampling(|| {
+        // Only the stack tells whether this enlarges the followed block, so the block is followed further.
+        if let Some(block) = young_block().filter(|block| bytes == 2 * block.bytes) {
+            record_end(block);
+        }
         if let Some(weight) = COUNTERS[kind].count_event(bytes) {
             let sample = EventSample { kind, weight, bytes, addresses: own_stack(), freed_at: Vec::new() };
             let mut samples = locked(&SAMPLES);
@@ -261,16 +266,22 @@ fn on_event(what: Caused) {
 }
 
 fn on_free(bytes: usize) {
-    let is_it = |block: &FollowedBlock| {
-        block.bytes == bytes as u64 && COUNTERS[0].all.load(Relaxed) <= block.born + SHORT_LIFE
-    };
-    let Some(block) = FOLLOWED.get().filter(is_it) else { return };
+    let Some(block) = young_block().filter(|block| block.bytes == bytes as u64) else { return };
     unless_sampling(|| {
         FOLLOWED.set(None);
-        if let Some(sample) = locked(&SAMPLES).get_mut(block.sample) {
-            sample.freed_at = own_stack();
-        }
+        record_end(block);
     });
+}
+
+/// Returns the block that this thread follows, unless it is too old to be short-lived.
+fn young_block() -> Option<FollowedBlock> {
+    FOLLOWED.get().filter(|block| COUNTERS[0].all.load(Relaxed) <= block.born + SHORT_LIFE)
+}
+
+fn record_end(block: FollowedBlock) {
+    if let Some(sample) = locked(&SAMPLES).get_mut(block.sample) {
+        sample.freed_at = own_stack();
+    }
 }
 
 /// Calls `sample`, unless the event comes from the sampler itself or lies outside the wanted work.
