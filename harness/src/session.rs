@@ -42,6 +42,7 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::place::typed_arguments;
 use consensus_bench_run::settle::scaled_job_of;
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::waits;
 use consensus_bench_run::workloads::{CodePath, protocol_of};
 use consensus_bench_store::{
     NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program, own_features,
@@ -289,13 +290,19 @@ impl Session {
         let row = run_with_fresh_lives(job, &folder.path, line.progress());
         drop((line, listed));
         let index = self.rows().len();
-        self.keep_row(index, id, &folder, row);
+        self.keep_row(index, id, job, &folder, row);
         self.conclude_row(index, id, job, &folder);
     }
 
     /// Puts a row that has ended at `index` of the results, and stores it, so that it outlasts a kill.
-    fn keep_row(&mut self, index: usize, id: &str, folder: &RunFolder, mut row: ScenarioResult) {
+    fn keep_row(&mut self, index: usize, id: &str, job: &Job, folder: &RunFolder, mut row: ScenarioResult) {
         row.features = own_features();
+        if self.shows_rows()
+            && let Some(waits) = waits::explain(job, &row)
+            && let Some(exact) = &mut row.exact
+        {
+            exact.waits = Some(waits);
+        }
         // With doubled knobs, the history gets the row once it has their marks.
         if self.knobs.is_empty() {
             self.add_to_history(id, &row);

@@ -71,6 +71,7 @@ mod tune_command;
 mod tutorial;
 #[cfg(target_os = "linux")]
 mod unwritable_streams;
+mod waits;
 mod whose_numbers;
 mod workload;
 mod workloads;

@@ -23,6 +23,7 @@ mod throughput;
 mod topic;
 mod trial;
 mod verdict;
+mod waits;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -62,6 +63,7 @@ pub use trial::{Goal, Sample, SettingValues};
 pub use verdict::{
     Verdict, Writes, allows_loss, excludes_power_failures, is_only_loss, reason_not_to_compare, verdict_of,
 };
+pub use waits::{CommitPath, ProtocolWaits, Wait, Waits};
 
 use crate::metric::{Key, Quantity};
 use crate::scenario::PhaseKind;

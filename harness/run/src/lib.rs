@@ -38,6 +38,7 @@ pub mod settle;
 pub mod subject;
 pub mod suite;
 mod virtual_time;
+pub mod waits;
 pub mod workloads;
 
 pub use consensus_bench_common::control;

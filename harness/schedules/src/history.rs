@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_common::escape::printable;
-use protocol_core::simulation::{Passed, Step};
+use protocol_core::simulation::{Passed, Seen, Step};
 use protocol_core::{Answered, Fault, Members, MessageKind, Operation, ReplicaId, Time, View};
 
 use super::event::ScheduleEvent;
@@ -60,6 +60,14 @@ struct Linker {
     flushes: BTreeMap<(ReplicaId, u64), usize>,
     /// The latest step that handled or applied each command.
     handled: BTreeMap<u64, usize>,
+}
+
+/// Returns the steps that a witness has seen, each with its cause.
+pub fn link_steps(steps: Vec<Seen>) -> Vec<LinkedEntry> {
+    let entries = steps
+        .into_iter()
+        .map(|seen| HistoryEntry { at: seen.at, what: EntryKind::Step(seen.replica, seen.step) });
+    link_causes(entries.collect())
 }
 
 /// Returns the entries in order of time, each with its cause.
@@ -127,7 +135,7 @@ impl Linker {
 }
 
 /// Returns whether the step is an input of a replica, rather than one of its effects.
-pub(super) fn is_input(step: &Step) -> bool {
+pub fn is_input(step: &Step) -> bool {
     use Step::{Flushed, Given, Received, Requested, Started, Timer};
     matches!(step, Started | Received(_) | Requested(_) | Flushed(_) | Timer | Given(_))
 }
@@ -138,6 +146,15 @@ pub fn is_routine(step: &Step) -> bool {
         Step::Sent(message, _) | Step::Received(message) => message.kind == MessageKind::Heartbeat,
         step => *step == Step::Timer,
     }
+}
+
+/// Returns the name of a message's type, with which its description begins, or "a message" if it has none.
+pub fn message_name(message: &Passed) -> String {
+    const UNNAMED: &str = "a message";
+    const MAX_CHARS: usize = 40;
+    let is_in_name = |character: &char| character.is_alphanumeric() || ['_', '-'].contains(character);
+    let name: String = message.words.chars().take_while(is_in_name).take(MAX_CHARS).collect();
+    if name.is_empty() || message.words.starts_with(UNNAMED) { UNNAMED.into() } else { name }
 }
 
 impl LinkedEntry {

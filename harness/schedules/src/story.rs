@@ -7,7 +7,7 @@ use std::mem::discriminant;
 use protocol_core::simulation::Step;
 use protocol_core::{Operation, ReplicaId};
 
-use super::history::{EntryKind, LinkedEntry, describe_value, is_input, is_routine};
+use super::history::{EntryKind, LinkedEntry, describe_value, is_input, is_routine, message_name};
 use super::outcome::Promise;
 use super::watch::Blame;
 
@@ -240,8 +240,9 @@ fn stall_steps(history: &[LinkedEntry]) -> Vec<usize> {
     let mut receipts: Vec<_> = recent
         .filter_map(|(index, one)| {
             let step @ Step::Received(received) = one.step()? else { return None };
-            let kind = received.words.split([' ', '(']).next();
-            repeating.insert((one.replica, received.peer, kind)).then_some((is_routine(step), index))
+            repeating
+                .insert((one.replica, received.peer, message_name(received)))
+                .then_some((is_routine(step), index))
         })
         .collect();
     receipts.sort_by_key(|(is_routine, _)| *is_routine);

@@ -11,7 +11,7 @@ use consensus_bench_advise::text::{markdown, text};
 use consensus_bench_advise::trial::{TrialLength, job_of_row, try_out};
 use consensus_bench_advise::{code_advice, growth_advice};
 use consensus_bench_command::ExitCode;
-use consensus_bench_data::results::{Advice, Outcome, RunResults, ScenarioResult};
+use consensus_bench_data::results::{Advice, Outcome, ProtocolWaits, RunResults, ScenarioResult};
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_UNSAFE};
 use consensus_bench_process::output::{note, say};
@@ -72,11 +72,14 @@ impl Recommend {
         for (run, folder) in self.runs_or_profiles(suite, &store)? {
             let advice = self.advise_on(suite, &store, &run, folder, &mut tried)?;
             all.recommendations.extend(advice.recommendations);
+            all.waits.extend(advice.waits);
             all.symptoms.extend(advice.symptoms);
             all.withheld.extend(advice.withheld);
         }
         self.add_newest_profiles(suite, &store, &mut all);
         all.recommendations.retain(|one| self.is_selected(suite, &one.protocol));
+        all.waits.retain(|one| self.is_selected(suite, &one.protocol));
+        all.waits = ProtocolWaits::worst_of_each(all.waits);
         all.symptoms.retain(|one| self.is_selected(suite, &one.protocol));
         all.withheld.retain(|one| self.is_selected(suite, &one.protocol));
         rank(&mut all.recommendations);

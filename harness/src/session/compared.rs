@@ -71,7 +71,7 @@ impl Session {
             let Some((place, row)) = ended else { return self.write_if_due(name, &folder) };
             let index = places.partition_point(|&other| other < place);
             places.insert(index, place);
-            self.keep_row(earlier + index, &jobs[place].0, &folder, row);
+            self.keep_row(earlier + index, &jobs[place].0, &jobs[place].1, &folder, row);
         };
         if manner == Manner::InTurns {
             run_in_turns(jobs, &folder.path, line.progress(), |place, row| keep(Some((place, row))));

@@ -28,6 +28,7 @@ mod reasons;
 #[cfg(test)]
 mod samples;
 mod timeline;
+pub mod waits;
 mod width;
 
 pub use answer::{Answer, Extent, Grid, describe_conditions, full_tables, tables_with_new_notes};

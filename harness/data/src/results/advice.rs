@@ -7,12 +7,15 @@ use consensus_bench_load::load_kind::LoadKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Bottleneck, ExactCell, Severity};
+use super::{Bottleneck, ExactCell, ProtocolWaits, Severity};
 use crate::escape::printable;
 
 /// Advice on the results of a run, the most promising first.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Advice {
+    /// For each protocol that is above its floor in virtual time, the waits of a typical request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waits: Vec<ProtocolWaits>,
     /// The recommended changes, ranked; empty if no change is worthwhile.
     pub recommendations: Vec<Recommendation>,
     /// Observed bottlenecks for which no fix is known, in the order of the results.

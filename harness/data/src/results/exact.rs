@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::headline::named;
 use super::key::{Key, Part};
-use super::{ClusterConduct, Metric};
+use super::{ClusterConduct, Metric, Waits};
 use crate::metric;
 use crate::results::ScenarioResult;
 
@@ -24,6 +24,9 @@ pub struct ExactResult {
     pub growth: Vec<GrowthFit>,
     /// The number of simulator events in all combinations.
     pub events: u64,
+    /// The explanation of a response time above its floor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits: Option<Waits>,
 }
 
 /// The results for one combination of topology, cluster size and load.

@@ -1,9 +1,11 @@
 //! Derives a cluster's behaviour during a measurement from observations of its state.
 
+use std::time::Duration;
+
 use consensus_bench_data::results::{ClusterConduct, ReplicaConduct, TimingUsed};
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::generator::PhaseRecord;
-use protocol_core::{Floors, MessageKind, Observation, ReplicaId, SimulationSpec, Timing};
+use protocol_core::{Floors, LinkSpec, MessageKind, Observation, ReplicaId, SimulationSpec, Timing};
 
 use super::has_counters;
 
@@ -51,11 +53,8 @@ impl LinkTimes {
         let longest = round_trips.iter().copied().fold(0.0, f64::max);
         let are_alike = round_trips.iter().all(|&one| one == longest);
         let nearest_majority = leader.filter(|_| floors.delays == 2.0).map(|leader| {
-            let others = (0..spec.replicas).filter(|&other| other != leader.index());
-            let mut times: Vec<f64> = others.map(|other| round_trip(leader.index(), other)).collect();
-            times.sort_by(f64::total_cmp);
-            // The leader itself counts towards the majority.
-            (spec.replicas / 2).checked_sub(1).and_then(|last| times.get(last)).copied().unwrap_or(0.0)
+            let known = times_of_knowing(spec, leader, 2, spec.replicas / 2 + 1, |link| link.delay);
+            known[leader.index()].as_nanos() as f64
         });
         let client = leader.map_or(0, ReplicaId::index);
         LinkTimes {
@@ -78,6 +77,29 @@ impl LinkTimes {
             client_round_trip_ns: 0.0,
         }
     }
+}
+
+/// Returns the earliest time at which each replica can know of a commit that takes `delays` messages in sequence. The
+/// leader first sends to all. In each further round, every replica waits for a quorum, which includes itself.
+pub(crate) fn times_of_knowing(
+    spec: &SimulationSpec,
+    leader: ReplicaId,
+    delays: usize,
+    quorum: usize,
+    delay: fn(&LinkSpec) -> Duration,
+) -> Vec<Duration> {
+    let replicas = 0..spec.replicas;
+    let between =
+        |from: usize, to: usize| if from == to { Duration::ZERO } else { delay(&spec.links[from][to]) };
+    let mut known: Vec<_> = replicas.clone().map(|to| between(leader.index(), to)).collect();
+    for _ in 1..delays {
+        let next = replicas.clone().map(|to| {
+            let mut arrivals: Vec<_> = replicas.clone().map(|from| known[from] + between(from, to)).collect();
+            *arrivals.select_nth_unstable(quorum - 1).1
+        });
+        known = next.collect();
+    }
+    known
 }
 
 /// Returns the cluster's behaviour between two observations.
@@ -130,9 +152,7 @@ pub(crate) fn conduct_of_phase(
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use protocol_core::{LinkSpec, ReplicaStatus, View};
+    use protocol_core::{ReplicaStatus, View};
 
     use super::*;
 

@@ -25,7 +25,7 @@ use protocol_core::{Counters, Floors, MessageKind};
 pub(crate) use changes::{ProcedureCosts, procedure_floor, procedure_metrics, transfer_floor};
 pub use conduct::LagSums;
 pub(crate) use conduct::conduct_of_phase;
-pub(crate) use conduct::{LinkTimes, conduct};
+pub(crate) use conduct::{LinkTimes, conduct, times_of_knowing};
 pub use consensus_bench_data::results::OF;
 pub use consensus_bench_data::threshold::ACHIEVED_AT_LEAST;
 use consensus_bench_data::threshold::run_delay_warning;

@@ -44,6 +44,8 @@ pub(crate) struct VirtualClients {
     delivery_ns: f64,
     /// The simulation's allocations so far, or `None` if they cannot be counted exactly.
     heap: Option<ThreadHeapCounts>,
+    /// The answers that were taken, if they are kept.
+    pub(super) kept_answers: Option<Vec<Answered>>,
 }
 
 impl VirtualClients {
@@ -78,6 +80,7 @@ impl VirtualClients {
             acknowledged: IdSet::default(),
             registers: maker.registers(),
             checker_bytes: 0,
+            kept_answers: None,
             maker,
             is_ordered: descriptor.order == Order::Total,
             delivery_ns: spec.costs.delivery_ns,
@@ -197,6 +200,9 @@ impl VirtualClients {
                 registers.answer(one.id, one.answered.0, one.outcome.is_ok().then_some(one.output));
             }
         });
+        if let Some(kept) = &mut self.kept_answers {
+            kept.extend(&answers);
+        }
         for answered in &answers {
             // Answers to abandoned requests may still arrive.
             self.open = self.open.saturating_sub(1);

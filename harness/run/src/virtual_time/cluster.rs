@@ -14,7 +14,7 @@ use crate::runner::RunError;
 
 /// A cluster in virtual time with its clients.
 pub struct VirtualCluster {
-    clients: VirtualClients,
+    pub(super) clients: VirtualClients,
     /// The median response time of the latest loop with a single client.
     idle_response_ns: u64,
 }

@@ -10,7 +10,7 @@ use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::{metric, topology};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use protocol_core::{ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
+use protocol_core::{Answered, ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
 
 use super::clients::VirtualClients;
 use super::closed_loop::{Patience, VirtualClosedLoop};
@@ -79,6 +79,27 @@ pub(crate) fn run(
         row.exact = Some(found);
     }
     Ok(())
+}
+
+/// Runs the load of a measured combination again, and returns the answers after its warm-up.
+pub(crate) fn answers_of_cell(
+    job: &Job,
+    plan: &ExactPlan,
+    spec: &SimulationSpec,
+    cell: &ExactCell,
+) -> Result<Vec<Answered>, RunError> {
+    if let Some(rate_per_s) = cell.offered_per_s {
+        let mut cluster = exact_open::warmed_up(job, plan, spec)?;
+        cluster.clients.kept_answers = Some(Vec::new());
+        exact_open::offer(job, plan, &mut cluster, rate_per_s);
+        return Ok(cluster.clients.kept_answers.take().unwrap_or_default());
+    }
+    let mut clients = VirtualClients::start(&*job.protocol, spec, job.scenario.payload_bytes)?;
+    let mut load = VirtualClosedLoop::start(&mut clients, cell.clients, None);
+    load.warm_up(plan.warm_up_commits.max(1))?;
+    load.clients.kept_answers = Some(Vec::new());
+    load.measure(plan.closed_loop_requests(cell.clients))?;
+    Ok(clients.kept_answers.take().unwrap_or_default())
 }
 
 /// Measures the messages that an idle cluster sends, which is the cost of each of many groups.

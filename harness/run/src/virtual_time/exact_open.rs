@@ -9,6 +9,7 @@ use protocol_core::{Order, SimulationSpec};
 
 use super::cluster::VirtualCluster;
 use super::open_loop::VirtualOpenLoop;
+use super::record::VirtualRecord;
 use super::usage::MachineUsage;
 use crate::job::Job;
 use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, remove_floor_ratios};
@@ -41,23 +42,10 @@ pub(crate) fn run(
                 progress
                     .step(&format!("{}, {replicas} replicas, {rate_per_s} requests/s", printable(topology)));
                 let spec = spec(topology, replicas)?;
-                let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.scenario.payload_bytes)?;
-                // Gossip may miss a replica, and then a closed loop would wait forever.
-                if job.protocol.descriptor().order != Order::Set {
-                    cluster.closed(1, plan.warm_up_commits.max(1))?;
-                }
+                let mut cluster = warmed_up(job, plan, &spec)?;
                 let before = cluster.observe();
                 let usage_before = MachineUsage::read(cluster.simulation());
-                let fitting = MAX_EXTENDED_BYTES / (job.scenario.payload_bytes as f64 + REQUEST_BYTES);
-                let sustained = (MIN_RESPONSE_TIMES * cluster.idle_response_s() * rate_per_s).min(fitting);
-                let record = cluster.open(&VirtualOpenLoop {
-                    arrivals: job.scenario.arrivals,
-                    rate_per_s,
-                    duration_s: sustained.ceil().max(plan.commits as f64) / rate_per_s,
-                    timeout: job.scenario.timeout(),
-                    seed: job.scenario.seed,
-                    lateness: None,
-                });
+                let record = offer(job, plan, &mut cluster, rate_per_s);
                 let floors = (job.protocol.descriptor().floors)(replicas);
                 let after = cluster.observe();
                 let links = LinkTimes::of_spec(&spec, &floors, after.leader);
@@ -91,6 +79,39 @@ pub(crate) fn run(
         }
     }
     Ok(())
+}
+
+/// Starts a cluster, and warms it up with one client.
+pub(super) fn warmed_up(
+    job: &Job,
+    plan: &ExactPlan,
+    spec: &SimulationSpec,
+) -> Result<VirtualCluster, RunError> {
+    let mut cluster = VirtualCluster::start(&*job.protocol, spec, job.scenario.payload_bytes)?;
+    // Gossip may miss a replica, and then a closed loop would wait forever.
+    if job.protocol.descriptor().order != Order::Set {
+        cluster.closed(1, plan.warm_up_commits.max(1))?;
+    }
+    Ok(cluster)
+}
+
+/// Runs the open loop of one rate.
+pub(super) fn offer(
+    job: &Job,
+    plan: &ExactPlan,
+    cluster: &mut VirtualCluster,
+    rate_per_s: f64,
+) -> VirtualRecord {
+    let fitting = MAX_EXTENDED_BYTES / (job.scenario.payload_bytes as f64 + REQUEST_BYTES);
+    let sustained = (MIN_RESPONSE_TIMES * cluster.idle_response_s() * rate_per_s).min(fitting);
+    cluster.open(&VirtualOpenLoop {
+        arrivals: job.scenario.arrivals,
+        rate_per_s,
+        duration_s: sustained.ceil().max(plan.commits as f64) / rate_per_s,
+        timeout: job.scenario.timeout(),
+        seed: job.scenario.seed,
+        lateness: None,
+    })
 }
 
 /// Marks all metrics as wall-clock numbers, because they derive from costs that were measured on a machine's clock.

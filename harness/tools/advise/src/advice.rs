@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::results::{
-    Advice, Bottleneck, Confidence, Outcome, Recommendation, Resource, ScenarioResult, Severity, Status,
-    Symptom, Withheld,
+    Advice, Bottleneck, Confidence, Outcome, ProtocolWaits, Recommendation, Resource, ScenarioResult,
+    Severity, Status, Symptom, Withheld,
 };
 use consensus_bench_run::bottlenecks::{
     Background, DISK_RULES, Finding, GENERATOR_LIMITED, LOAD_NOT_SERVED, LONG_LIFE, UNBATCHED,
@@ -26,7 +26,7 @@ pub fn advise(
     descriptor: impl Fn(&str) -> Option<Descriptor>,
     background: &Background,
 ) -> Advice {
-    let mut advice = Advice::default();
+    let mut advice = Advice { waits: ProtocolWaits::of(rows), ..Advice::default() };
     for row in rows {
         let descriptor = descriptor(&row.protocol);
         let found = findings(row, descriptor.as_ref(), background);

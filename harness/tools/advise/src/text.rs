@@ -10,11 +10,11 @@ use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::results::{Advice, Confidence, Effect, Evidence, Recommendation, Status};
 use consensus_bench_process::output::with_own_command;
 
-use consensus_bench_table::{Table, markdown_text};
+use consensus_bench_table::{Table, markdown_text, waits};
 
 /// Formats advice for a terminal, the most promising first.
 pub fn text(advice: &Advice) -> String {
-    let mut text = String::new();
+    let mut text: String = waits::lines(&advice.waits).into_iter().map(|line| line + "\n").collect();
     for (index, one) in advice.recommendations.iter().enumerate() {
         let place = index + 1;
         let _ = writeln!(text, "{place}. {}, {}: {}", one.protocol, one.scenario, change_in_words(one));
@@ -50,6 +50,9 @@ pub fn text(advice: &Advice) -> String {
     for withheld in &advice.withheld {
         let _ =
             writeln!(text, "no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
+    }
+    for unknown in advice.waits.iter().filter(|one| one.path().is_none()) {
+        let _ = writeln!(text, "{}", waits::headline(unknown));
     }
     let rules = recommended_rules(advice);
     if !rules.is_empty() {
@@ -94,7 +97,18 @@ pub fn markdown(advice: &Advice) -> String {
         ];
         table.add_row(cells);
     }
-    let mut text = if table.is_empty() { no_advice_message(advice) } else { table.markdown() } + "\n";
+    let mut text = String::new();
+    for one in &advice.waits {
+        if let Some(path) = one.path() {
+            let _ = writeln!(
+                text,
+                "{}\n\n{}\n",
+                markdown_text(&waits::headline(one)),
+                waits::table(path).markdown()
+            );
+        }
+    }
+    let _ = writeln!(text, "{}", if table.is_empty() { no_advice_message(advice) } else { table.markdown() });
     if !advice.symptoms.is_empty() || !advice.withheld.is_empty() {
         text.push('\n');
     }
@@ -116,6 +130,9 @@ fn defect_lines(advice: &Advice) -> impl Iterator<Item = String> {
 
 /// Returns the message that explains why there is nothing to recommend.
 fn no_advice_message(advice: &Advice) -> String {
+    if advice.waits.iter().any(|one| one.path().is_some()) {
+        return "nothing else to recommend".into();
+    }
     let reason = match (advice.withheld.is_empty(), advice.symptoms.is_empty()) {
         (false, _) => "some results are unreliable, and in the others no rule found a worthwhile change",
         (true, false) => "there is no known fix for what was observed",
@@ -257,6 +274,7 @@ mod tests {
             impact: None,
         };
         Advice {
+            waits: Vec::new(),
             recommendations: vec![tried, other, traded],
             symptoms: vec![Symptom { protocol: "raft-rs".into(), scenario: "high_load".into(), bottleneck }],
             withheld: vec![Withheld {

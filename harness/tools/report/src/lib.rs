@@ -24,6 +24,7 @@ mod profiles;
 mod summary;
 pub mod terminal;
 mod verdict;
+mod waits;
 
 /// The file name of the page in a run's folder.
 pub const DEFAULT_FILE: &str = "report.html";

@@ -20,7 +20,7 @@ use crate::profiles::PROFILE_TITLE;
 use crate::story::RunSummary;
 use crate::terminal::is_by_family;
 use crate::verdict::Conclusion;
-use crate::{advice, answer, brief, figures, hosts, imports, overview, profiles, summary};
+use crate::{advice, answer, brief, figures, hosts, imports, overview, profiles, summary, waits};
 
 pub(crate) const STYLE: &str = concat!(include_str!("charts/chart.css"), include_str!("report.css"));
 const SCRIPT: &str = include_str!("report.js");
@@ -60,6 +60,7 @@ pub fn page_at(material: &Material, path: &Path) -> String {
                 if has_summary { "Summary" } else { "Results" },
                 summary::section(material, &story, lead),
             ),
+            section("waits", "Where a commit waits", waits::section(material)),
             section("pictures", "Charts", pictures.map(|cards| html! { div.leading { (cards) } })),
             section("advice", "What to change", advice),
             section(

@@ -4,11 +4,13 @@
 use consensus_bench_advise::advice::is_defect;
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_measured, is_own_setting};
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::results::{Change, CommitRates, Recommendation, ScenarioResult, Status, Symptom};
+use consensus_bench_data::results::{
+    Change, CommitRates, ProtocolWaits, Recommendation, ScenarioResult, Status, Symptom,
+};
 use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_process::output::with_own_command;
 use consensus_bench_stats::median;
-use consensus_bench_table::{had_no_leader, quantity, wrapped};
+use consensus_bench_table::{had_no_leader, quantity, waits, wrapped};
 
 use crate::brief::brief_tables;
 use crate::material::Material;
@@ -82,6 +84,7 @@ pub fn ending(material: &Material, colours: bool) -> String {
     lines.extend(crash_sparklines(material, &paint));
     lines.extend(problem_lines(material, &story.protocols, &paint));
     lines.push(String::new());
+    lines.extend(waits::lines(&ProtocolWaits::of(material.results())));
     lines.extend(next_step_lines(material, &paint));
     lines.join("\n").trim_start_matches('\n').into()
 }
@@ -122,6 +125,7 @@ fn family_lines(material: &Material, story: &RunSummary, paint: &Painter) -> Vec
             .filter(|line| !line.is_empty()),
     );
     lines.push(String::new());
+    lines.extend(waits::lines(&ProtocolWaits::of(material.results())));
     let head = with_own_command("Try next (`cargo consensus-bench recommend` has the evidence)");
     lines.push(paint.bold(&head));
     let mut proof = None;

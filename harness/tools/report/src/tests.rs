@@ -36,6 +36,7 @@ fn advice() -> Advice {
         basis: "8 pairs of runs".into(),
     };
     Advice {
+        waits: Vec::new(),
         recommendations: vec![Recommendation {
             rule: "batch-too-small".into(),
             protocol: "raft-rs".into(),

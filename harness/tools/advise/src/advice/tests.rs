@@ -301,6 +301,7 @@ fn some_advice() -> Advice {
         Finding::new("latency-tail", Resource::System, Severity::Low, "one in a hundred takes long".into());
     let seen = seen.seen(&Facts::default(), "response_ns_p99_over_p50", 12.0, Some(10.0), "1");
     Advice {
+        waits: Vec::new(),
         recommendations: vec![tried, other],
         symptoms: vec![Symptom {
             protocol: "raft-rs".into(),

@@ -1,0 +1,152 @@
+//! Puts a path into words, and finds its longest wait above the floor.
+
+use std::collections::BTreeMap;
+
+use consensus_bench_data::results::{Cell, CommitPath, Wait};
+
+use super::floor::Floor;
+use super::path::{Leg, LegKind};
+
+/// The number of waits that are kept at each end of a long path.
+const WAITS_AT_EACH_END: usize = 6;
+/// The most names of messages in a sentence.
+const MAX_NAMES: usize = 6;
+
+/// A reason for time above the floor.
+struct Excess {
+    duration_ns: u64,
+    words: String,
+    /// The indices of its legs.
+    legs: Vec<usize>,
+}
+
+/// Returns the path that consists of these legs.
+pub(super) fn commit_path(cell: Cell, legs: &[Leg], floor: &Floor) -> CommitPath {
+    let all = of_idling(legs).into_iter().chain(of_messages(legs, floor)).chain(of_flushes(legs, floor));
+    let longest = all.max_by_key(|excess| excess.duration_ns);
+    let waits = legs.iter().enumerate().map(|(index, leg)| Wait {
+        duration_ns: leg.duration_ns,
+        ends_at: if leg.kind == LegKind::Answer { None } else { Some(leg.replica.0) },
+        what: describe(legs, index),
+        is_cause: longest.as_ref().is_some_and(|excess| excess.legs.contains(&index)),
+    });
+    let waits = folded(waits.collect());
+    let above_floor_ns = total_ns(legs, |_| true).saturating_sub(floor.response_ns());
+    let (cause, cause_ns) = longest.map_or_else(Default::default, |one| (one.words, one.duration_ns));
+    CommitPath { cell, floor_ns: floor.response_ns(), waits, cause, cause_ns: cause_ns.min(above_floor_ns) }
+}
+
+fn describe(legs: &[Leg], index: usize) -> String {
+    let Leg { replica, kind, .. } = &legs[index];
+    match kind {
+        LegKind::Request => format!("the request travels to replica {replica}"),
+        LegKind::Message { name, from } => format!("{name} travels from replica {from} to replica {replica}"),
+        LegKind::Flush => {
+            format!("replica {replica} flushes its log, and only then {}", action_after(legs, index))
+        }
+        LegKind::Idle(input) => {
+            format!("replica {replica} waits for {input}, and only then {}", action_after(legs, index))
+        }
+        LegKind::Answer => format!("the answer travels from replica {replica} to the client"),
+    }
+}
+
+fn action_after(legs: &[Leg], index: usize) -> String {
+    match legs.get(index + 1).map(|leg| &leg.kind) {
+        Some(LegKind::Message { name, .. }) => format!("sends {name}"),
+        Some(LegKind::Flush) => "flushes".into(),
+        _ => "answers".into(),
+    }
+}
+
+/// Returns the times in which a replica does nothing for the command. Equal ones are added up.
+fn of_idling(legs: &[Leg]) -> Vec<Excess> {
+    let mut alike: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for index in indices(legs, |leg| matches!(leg.kind, LegKind::Idle(_))) {
+        alike.entry(describe(legs, index)).or_default().push(index);
+    }
+    let excesses = alike.into_iter().map(|(words, own)| Excess {
+        duration_ns: own.iter().map(|&index| legs[index].duration_ns).sum(),
+        words,
+        legs: own,
+    });
+    excesses.collect()
+}
+
+/// Returns the time of messages that are too many or travel too far. The path does not show which of too many messages
+/// is needless, so all are named.
+fn of_messages(legs: &[Leg], floor: &Floor) -> Option<Excess> {
+    let travels = |leg: &Leg| leg.is_message() || matches!(leg.kind, LegKind::Request | LegKind::Answer);
+    let duration_ns = total_ns(legs, travels).saturating_sub(floor.links_ns);
+    let messages = indices(legs, Leg::is_message);
+    if messages.len() > floor.delays {
+        let mut names: Vec<&str> = Vec::new();
+        for leg in legs {
+            if let LegKind::Message { name, .. } = &leg.kind
+                && !names.contains(&name.as_str())
+                && names.len() < MAX_NAMES
+            {
+                names.push(name);
+            }
+        }
+        let words = format!(
+            "the commit takes {} messages in sequence ({}), and the floor {}",
+            messages.len(),
+            names.join(", "),
+            floor.delays
+        );
+        return Some(Excess { duration_ns, words, legs: messages });
+    }
+    let longest = indices(legs, travels).into_iter().max_by_key(|&index| legs[index].duration_ns)?;
+    let words = match &legs[longest].kind {
+        LegKind::Message { name, from } => format!(
+            "replica {} waits for {name} from replica {from}, although a quorum is nearer",
+            legs[longest].replica
+        ),
+        _ => format!("{}, although a nearer replica would do", describe(legs, longest)),
+    };
+    let far = indices(legs, |leg| travels(leg) && leg.duration_ns == legs[longest].duration_ns);
+    Some(Excess { duration_ns, words, legs: far })
+}
+
+/// Returns the time of flushes that are too many, or that queue behind others.
+fn of_flushes(legs: &[Leg], floor: &Floor) -> Option<Excess> {
+    let is_flush = |leg: &Leg| leg.kind == LegKind::Flush;
+    let duration_ns = total_ns(legs, is_flush).saturating_sub(floor.flushes_ns);
+    let flushes = indices(legs, is_flush);
+    if flushes.len() > floor.flushes {
+        let words = format!(
+            "{}; the commit takes {} flushes in sequence, and the floor {}",
+            describe(legs, flushes[0]),
+            flushes.len(),
+            floor.flushes
+        );
+        return Some(Excess { duration_ns, words, legs: flushes });
+    }
+    let longest = flushes.into_iter().max_by_key(|&index| legs[index].duration_ns)?;
+    let words = format!("the flush of replica {} queues behind an earlier one", legs[longest].replica);
+    Some(Excess { duration_ns, words, legs: vec![longest] })
+}
+
+/// Merges the middle of a long path into one wait.
+fn folded(mut waits: Vec<Wait>) -> Vec<Wait> {
+    if waits.len() > 2 * WAITS_AT_EACH_END + 2 {
+        let middle: Vec<_> = waits.drain(WAITS_AT_EACH_END..waits.len() - WAITS_AT_EACH_END).collect();
+        let merged = Wait {
+            duration_ns: middle.iter().map(|wait| wait.duration_ns).sum(),
+            ends_at: middle.last().and_then(|wait| wait.ends_at),
+            what: format!("{} further waits", middle.len()),
+            is_cause: middle.iter().any(|wait| wait.is_cause),
+        };
+        waits.insert(WAITS_AT_EACH_END, merged);
+    }
+    waits
+}
+
+fn indices(legs: &[Leg], is_chosen: impl Fn(&Leg) -> bool) -> Vec<usize> {
+    (0..legs.len()).filter(|&index| is_chosen(&legs[index])).collect()
+}
+
+fn total_ns(legs: &[Leg], is_chosen: impl Fn(&Leg) -> bool) -> u64 {
+    legs.iter().filter(|leg| is_chosen(leg)).map(|leg| leg.duration_ns).sum()
+}

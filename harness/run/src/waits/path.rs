@@ -1,0 +1,202 @@
+//! Follows the causes of an answer backwards to its request.
+//!
+//! The cause of a step is an input of its round, as in a story. That chain alone does not lead to the request: it leaves
+//! for a timer, or for the answer to an earlier message. So the path follows only messages whose sender could already know
+//! of the command. For any other input the replica has waited, from the moment when it last learnt something about the
+//! command.
+
+use std::time::Duration;
+
+use consensus_bench_schedules::history::{LinkedEntry, is_input, is_routine, message_name};
+use protocol_core::simulation::Step;
+use protocol_core::{Answered, CommandId, ReplicaId, Time};
+
+/// One part of a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Leg {
+    /// The replica at which the leg ends. For the answer it is the one that sends it.
+    pub(super) replica: ReplicaId,
+    pub(super) kind: LegKind,
+    pub(super) duration_ns: u64,
+}
+
+/// The thing that takes a leg's time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum LegKind {
+    Request,
+    Message {
+        name: String,
+        from: ReplicaId,
+    },
+    Flush,
+    /// The replica does nothing for the command until it gets the described input.
+    Idle(String),
+    Answer,
+}
+
+/// Returns the legs from the request to the answer, or `None` if the steps don't connect them. `history` has the steps
+/// between the two, and `delays` is the number of messages in sequence that the floor allows.
+pub(super) fn follow(
+    history: &[LinkedEntry],
+    answer: &Answered,
+    client_delays: &[Duration],
+    delays: usize,
+) -> Option<Vec<Leg>> {
+    let last = answering_step(history, answer, client_delays)?;
+    let has_all_messages = |legs: &Vec<Leg>| legs.iter().filter(|leg| leg.is_message()).count() >= delays;
+    // Heartbeats count as carrying the command only if other messages can't have committed it.
+    let legs = Knowledge::of(history, answer.id, delays, false).path_to(last, answer);
+    legs.filter(has_all_messages)
+        .or_else(|| Knowledge::of(history, answer.id, delays, true).path_to(last, answer))
+}
+
+impl Leg {
+    pub(super) fn is_message(&self) -> bool {
+        matches!(self.kind, LegKind::Message { .. })
+    }
+}
+
+/// Returns the step in which a replica gave the answer that the client was waiting for.
+fn answering_step(history: &[LinkedEntry], answer: &Answered, client_delays: &[Duration]) -> Option<usize> {
+    let is_in_time = |&index: &usize| {
+        let LinkedEntry { at, replica, .. } = history[index];
+        at == answer.decided && replica.is_some_and(|id| at + client_delays[id.index()] == answer.answered)
+    };
+    let was_asked = |&index: &usize| {
+        let is_request = |one: &LinkedEntry| one.step() == Some(&Step::Requested(answer.id));
+        history[..=index].iter().any(|one| one.replica == history[index].replica && is_request(one))
+    };
+    let applies = |&index: &usize| matches!(history[index].step(), Some(Step::Applied(_, command)) if command.id() == answer.id);
+    let mut steps = (0..history.len()).rev().filter(is_in_time);
+    // A replica may also reply without applying the command.
+    steps.clone().filter(applies).find(was_asked).or_else(|| steps.find(was_asked))
+}
+
+/// The knowledge of one command that each step's replica can have.
+struct Knowledge<'a> {
+    history: &'a [LinkedEntry],
+    id: CommandId,
+    counts_heartbeats: bool,
+    /// For each step, the latest news that its replica has had of the command.
+    news: Vec<Option<News>>,
+}
+
+/// An input that brought a replica the command, or a longer chain of messages since the command.
+#[derive(Clone, Copy)]
+struct News {
+    step: usize,
+    /// The number of messages in that chain.
+    messages: usize,
+}
+
+impl<'a> Knowledge<'a> {
+    fn of(history: &'a [LinkedEntry], id: CommandId, delays: usize, counts_heartbeats: bool) -> Self {
+        let mut knowledge = Knowledge { history, id, counts_heartbeats, news: Vec::new() };
+        let mut latest = std::collections::BTreeMap::new();
+        for (step, entry) in history.iter().enumerate() {
+            let before: Option<News> = latest.get(&entry.replica).copied();
+            // Longer chains than the floor's are those of later commands, which go on for as long as there is load.
+            let is_news =
+                |&messages: &usize| before.is_none_or(|old| old.messages < messages && messages <= delays);
+            if let Some(messages) = knowledge.chain_to(step).filter(is_news) {
+                latest.insert(entry.replica, News { step, messages });
+            }
+            knowledge.news.push(latest.get(&entry.replica).copied());
+        }
+        knowledge
+    }
+
+    /// Returns the number of messages between the request and an input, or `None` if the input can't be about the command.
+    fn chain_to(&self, input: usize) -> Option<usize> {
+        match self.history[input].step()? {
+            Step::Requested(id) if *id == self.id => Some(0),
+            step @ Step::Received(_) if self.counts_heartbeats || !is_routine(step) => {
+                Some(self.news[self.history[input].cause?]?.messages + 1)
+            }
+            _ => None,
+        }
+    }
+
+    fn path_to(&self, last: usize, answer: &Answered) -> Option<Vec<Leg>> {
+        let mut step = last;
+        let mut legs =
+            vec![leg(self.history[last].replica?, LegKind::Answer, answer.decided, answer.answered)];
+        loop {
+            let LinkedEntry { at, replica, .. } = self.history[step];
+            let Some((kind, earlier)) = self.leg_before(step)? else {
+                legs.push(leg(replica?, LegKind::Request, answer.submitted, at));
+                legs.reverse();
+                return Some(legs);
+            };
+            legs.push(leg(replica?, kind, self.history[earlier].at, at));
+            step = earlier;
+        }
+    }
+
+    /// Returns what led to a step's round, with the earlier step at which that began. The inner `None` stands for the
+    /// request itself.
+    fn leg_before(&self, step: usize) -> Option<Option<(LegKind, usize)>> {
+        let round = self.round_of(step);
+        let nearest = round.iter().filter_map(|&input| Some((self.chain_to(input)?, input))).max();
+        if let Some((_, input)) = nearest {
+            let Step::Received(message) = self.history[input].step()? else { return Some(None) };
+            let kind = LegKind::Message { name: message_name(message), from: message.peer };
+            return Some(Some((kind, self.history[input].cause?)));
+        }
+        let since = self.news[step]?.step;
+        Some(Some(match self.flush_request(&round, since) {
+            Some(request) => (LegKind::Flush, request),
+            None => (LegKind::Idle(self.describe_round(&round)), since),
+        }))
+    }
+
+    /// Returns the inputs that a step's replica has handled at the same instant, up to that step. A flush that took no time
+    /// is left out, because nothing has waited for it.
+    fn round_of(&self, step: usize) -> Vec<usize> {
+        let of = &self.history[step];
+        let instant = (0..=step).rev().take_while(|&index| self.history[index].at == of.at);
+        let is_awaited = |one: &LinkedEntry| match one.step() {
+            Some(Step::Flushed(_)) => one.cause.is_none_or(|request| self.history[request].at < of.at),
+            other => other.is_some_and(is_input),
+        };
+        instant
+            .filter(|&index| self.history[index].replica == of.replica && is_awaited(&self.history[index]))
+            .collect()
+    }
+
+    /// Returns the first request after the step `since` of a flush that a round completes. One flush serves all requests
+    /// that waited for it.
+    fn flush_request(&self, round: &[usize], since: usize) -> Option<usize> {
+        let completed = |index: usize| match self.history[index].step() {
+            Some(Step::Flushed(token)) => Some(token.0),
+            _ => None,
+        };
+        let newest = round.iter().filter_map(|&input| completed(input)).max()?;
+        let first = *round.last()?;
+        let own = (since..first).filter(|&index| self.history[index].replica == self.history[first].replica);
+        let done_before = own.clone().filter_map(completed).max();
+        own.into_iter().find(|&index| {
+            matches!(self.history[index].step(), Some(Step::Flushes(token)) if Some(token.0) > done_before && token.0 <= newest)
+        })
+    }
+
+    /// Describes the most telling input of a round.
+    fn describe_round(&self, round: &[usize]) -> String {
+        let described = round.iter().filter_map(|&input| match self.history[input].step()? {
+            step @ Step::Received(message) => {
+                let words = format!("{} from replica {}", message_name(message), message.peer);
+                Some((usize::from(is_routine(step)), words))
+            }
+            Step::Flushed(_) => Some((2, "a flush that it began earlier".into())),
+            Step::Timer => Some((3, "a timer".into())),
+            Step::Requested(_) => Some((4, "a later command".into())),
+            _ => None,
+        });
+        // The end of a linger is the only input that no step records.
+        described.min().map_or("its batch to fill".into(), |(_, words)| words)
+    }
+}
+
+fn leg(replica: ReplicaId, kind: LegKind, from: Time, until: Time) -> Leg {
+    Leg { replica, kind, duration_ns: until.0 - from.0 }
+}
