@@ -167,8 +167,7 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     }
     // Libraries often ignore all lock files. Without its own, the package would get new dependencies in every run of CI.
     if is_ignored(top, &lock_file) {
-        let others = std::fs::read_to_string(folder.join(GITIGNORE)).unwrap_or_default();
-        write(&folder.join(GITIGNORE), &format!("{}\n!/Cargo.lock\n", others.trim_end()))?;
+        add_to_gitignore(&folder, &["!/Cargo.lock".into()])?;
     }
     if let PackageSource::Folder(clone) = &source
         && clone.is_absolute()
@@ -199,7 +198,6 @@ fn write_files(
 ) -> Result<(), Failure> {
     // A repository may already have a README and workflows, which are kept. Any other existing file is an error.
     let readme = folder.join(README);
-    let ignored = folder.join(GITIGNORE);
     let mut kept = WORKFLOWS.map(|(file, _)| top.join(file)).to_vec();
     kept.push(readme.clone());
     kept.retain(|file| file.exists());
@@ -207,14 +205,8 @@ fn write_files(
     if let Some((file, _)) = files.iter().find(|(file, _)| file.exists()) {
         return Err(already_exists_error(file));
     }
-    let others = std::fs::read_to_string(&ignored).unwrap_or_default();
-    let is_missing = |name: &&&str| !others.lines().any(|line| line.trim().trim_matches('/') == **name);
-    let missing: String = built.iter().filter(is_missing).flat_map(|name| ["/", name, "\n"]).collect();
-    if !missing.is_empty() {
-        let end = if others.is_empty() || others.ends_with('\n') { "" } else { "\n" };
-        files.push((ignored, format!("{others}{end}{missing}")));
-    }
     files.iter().try_for_each(|(file, text)| write(file, text))?;
+    add_to_gitignore(folder, &built.iter().map(|name| format!("/{name}")).collect::<Vec<_>>())?;
 
     say!("made {made}.");
     for file in kept.iter().filter(|file| **file != readme) {
@@ -309,6 +301,24 @@ fn already_exists_error(file: &Path) -> Failure {
     Failure::usage(format!("{} is there already; choose another name", file.display()))
 }
 
+/// Appends the patterns that a folder's `.gitignore` lacks. Git takes that file as bytes, so it may be in any encoding.
+fn add_to_gitignore(folder: &Path, patterns: &[String]) -> Result<(), Failure> {
+    let path = folder.join(GITIGNORE);
+    let failed = |error| Failure::tool(format!("{}: {error}", path.display()));
+    let mut bytes = if path.exists() { std::fs::read(&path).map_err(failed)? } else { Vec::new() };
+    let present = String::from_utf8_lossy(&bytes).into_owned();
+    for pattern in patterns {
+        if !present.lines().any(|line| line.trim().trim_matches('/') == pattern.trim_matches('/')) {
+            if bytes.last().is_some_and(|last| *last != b'\n') {
+                bytes.push(b'\n');
+            }
+            bytes.extend(pattern.bytes().chain([b'\n']));
+            std::fs::write(&path, &bytes).map_err(failed)?;
+        }
+    }
+    Ok(())
+}
+
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
     let failed = |error| Failure::tool(format!("{}: {error}", path.display()));
     if let Some(folder) = path.parent() {
@@ -320,6 +330,24 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_gitignore_in_another_encoding_keeps_its_bytes() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(GITIGNORE);
+        std::fs::write(&file, b"# Schl\xfcssel\nbuild/\n.env").unwrap();
+        add_to_gitignore(folder.path(), &["/build".into(), "/target".into()]).unwrap();
+        assert_eq!(std::fs::read(&file).unwrap(), b"# Schl\xfcssel\nbuild/\n.env\n/target\n");
+    }
+
+    #[test]
+    fn a_list_of_protocols_that_is_not_text_gets_its_true_reason() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::create_dir(folder.path().join("src")).unwrap();
+        std::fs::write(folder.path().join("src/lib.rs"), b"// \xfc").unwrap();
+        let error = add_protocol(folder.path(), "fine", Template::StateMachine).unwrap_err();
+        assert!(error.message.ends_with("save the file as UTF-8"), "{error}");
+    }
 
     fn read(path: impl AsRef<Path>) -> String {
         let path = path.as_ref();

@@ -16,11 +16,13 @@ pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Re
     check_name("protocol", name)?;
     let list = package.join("src/lib.rs");
     let module = name.replace('-', "_");
-    let text = std::fs::read_to_string(&list).map_err(|_| {
-        Failure::usage(
+    if !list.exists() {
+        return Err(Failure::usage(
             "there is no src/lib.rs here: call this in the folder of a package made by `consensus-bench new FOLDER`",
-        )
-    })?;
+        ));
+    }
+    let text = consensus_bench_data::text::read(&list)
+        .map_err(|error| Failure::usage(format!("{}: {error}", list.display())))?;
     let file = package.join("src").join(file_name_for(name));
     if file.exists() {
         return Err(already_exists_error(&file));
