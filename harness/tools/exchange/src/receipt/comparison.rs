@@ -232,6 +232,9 @@ fn is_absent_from_old_receipts(name: &str) -> bool {
         metric::SATURATED_CPU_NS_PER_COMMIT,
         metric::ELECTION_WINDOW_NS_MIN,
         metric::ELECTION_WINDOW_NS_MAX,
+        metric::CLIENT_LATENCY_NS_MEAN,
+        // Only real time had this.
+        metric::SUCCESS_RATIO,
         // Only closed loops had these two.
         metric::BUSIEST_CARD_IN_BYTES_PER_COMMIT,
         metric::BUSIEST_CARD_OUT_BYTES_PER_COMMIT,

@@ -115,9 +115,10 @@ fn the_new_run_decides_what_is_compared() {
     let without_counts = altered(&|row| row.equal.clear());
     assert_eq!(of_count(&without_counts), NumberVerdict::Undecided("not in the receipt"));
     assert_eq!(new.compare(&without_counts).finding(), NumberVerdict::Differs);
-    let with_newer_count =
-        altered(&|row| row.equal.extend([("crash_leader_availability_ratio".into(), 0.5)]));
-    assert_eq!(new.compare(&with_newer_count).finding(), NumberVerdict::Agrees);
+    for newer in ["crash_leader_availability_ratio", "lan_replicas_3_clients_1_client_latency_ns_mean"] {
+        let with_newer_count = altered(&|row| row.equal.extend([(newer.into(), 0.5)]));
+        assert_eq!(new.compare(&with_newer_count).finding(), NumberVerdict::Agrees, "{newer}");
+    }
     let without_ratios = altered(&|row| row.ratios.clear());
     assert_eq!(
         finding(&without_ratios, &new, "response_ns_p50", true),
