@@ -47,7 +47,7 @@ pub(crate) fn note(
         [("protocol", protocols), ("scenario", scenarios)].into_iter().filter_map(listed).collect();
     let remedy = match is_running {
         true => format!(
-            " To accept that, run `cargo consensus-bench baseline rm {}`, and save the baseline again.",
+            " If they were removed for good, run `cargo consensus-bench baseline rm {}`, and save the baseline again.",
             as_typed(&base.recorded.name)
         ),
         false => String::new(),
