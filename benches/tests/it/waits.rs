@@ -322,8 +322,9 @@ fn a_flush_before_sending_is_one_more_than_the_floor_has() {
 #[test]
 fn waiting_for_all_replicas_names_the_furthest() {
     for (library, _, answer) in LIBRARIES {
-        let CommitPath { cause, .. } = path_of(library, Cause::AllReplicas, ALONE);
-        assert!(cause.contains(&format!("replica 0 waits for {answer} from replica 2")), "{cause}");
+        let CommitPath { cause, .. } =
+            path_of(library, Cause::AllReplicas, &format!("{ALONE}, rates_per_s = [1]"));
+        assert!(cause.ends_with(&format!("{answer} from replica 2, although a quorum is nearer")), "{cause}");
     }
 }
 
@@ -369,6 +370,8 @@ fn the_run_its_page_and_recommend_show_the_path_and_say_why_there_is_none() {
     for shown in [&ran, &advice, &page] {
         assert!(shown.contains("MsgAppendResponse travels from replica"), "{shown}");
     }
+    // The window holds the append to the nearer follower back, whichever follower the commit then goes through.
+    assert!(!advice.contains("although"), "{advice}");
     assert!(page.contains("The path of a typical request"));
 
     place.says("run --file far.toml --protocol abd");

@@ -95,7 +95,7 @@ pub(crate) fn answers_of_cell(
         return Ok(cluster.clients.kept_answers.take().unwrap_or_default());
     }
     let mut clients = VirtualClients::start(&*job.protocol, spec, job.scenario.payload_bytes)?;
-    let mut load = VirtualClosedLoop::start(&mut clients, cell.clients, None);
+    let mut load = VirtualClosedLoop::start(&mut clients, cell.clients, Patience::Unlimited);
     load.warm_up(plan.warm_up_commits.max(1))?;
     load.clients.kept_answers = Some(Vec::new());
     load.measure(plan.closed_loop_requests(cell.clients))?;

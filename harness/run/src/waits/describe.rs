@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use consensus_bench_data::results::{Cell, CommitPath, Wait};
 
 use super::floor::Floor;
-use super::path::{Leg, LegKind};
+use super::path::{Leg, LegKind, Path};
 
 /// The number of waits that are kept at each end of a long path.
 const WAITS_AT_EACH_END: usize = 6;
@@ -20,9 +20,10 @@ struct Excess {
     legs: Vec<usize>,
 }
 
-/// Returns the path that consists of these legs.
-pub(super) fn commit_path(cell: Cell, legs: &[Leg], floor: &Floor) -> CommitPath {
-    let all = of_idling(legs).into_iter().chain(of_messages(legs, floor)).chain(of_flushes(legs, floor));
+/// Returns a path in the form that results store.
+pub(super) fn commit_path(cell: Cell, path: &Path, floor: &Floor) -> CommitPath {
+    let legs = &path.legs[..];
+    let all = of_idling(legs).into_iter().chain(of_messages(path, floor)).chain(of_flushes(legs, floor));
     let longest = all.max_by_key(|excess| excess.duration_ns);
     let waits = legs.iter().enumerate().map(|(index, leg)| Wait {
         duration_ns: leg.duration_ns,
@@ -75,7 +76,8 @@ fn of_idling(legs: &[Leg]) -> Vec<Excess> {
 
 /// Returns the time of messages that are too many or travel too far. The path does not show which of too many messages
 /// is needless, so all are named.
-fn of_messages(legs: &[Leg], floor: &Floor) -> Option<Excess> {
+fn of_messages(path: &Path, floor: &Floor) -> Option<Excess> {
+    let legs = &path.legs[..];
     let travels = |leg: &Leg| leg.is_message() || matches!(leg.kind, LegKind::Request | LegKind::Answer);
     let duration_ns = total_ns(legs, travels).saturating_sub(floor.links_ns);
     let messages = indices(legs, Leg::is_message);
@@ -98,8 +100,9 @@ fn of_messages(legs: &[Leg], floor: &Floor) -> Option<Excess> {
         return Some(Excess { duration_ns, words, legs: messages });
     }
     let longest = indices(legs, travels).into_iter().max_by_key(|&index| legs[index].duration_ns)?;
-    let words = match &legs[longest].kind {
-        LegKind::Message { name, from } => format!(
+    let words = match (&path.held_back, &legs[longest].kind) {
+        (Some(reason), _) => format!("{reason}, so the commit goes through a more distant one"),
+        (None, LegKind::Message { name, from }) => format!(
             "replica {} waits for {name} from replica {from}, although a quorum is nearer",
             legs[longest].replica
         ),

@@ -26,8 +26,6 @@ use floor::Floor;
 
 /// The ratio to the floor above which a response time is explained.
 const MAX_OVER_FLOOR: f64 = 1.25;
-/// The share of an offered rate below which requests queue without bound, so that none of them is typical.
-const MIN_SERVED_SHARE: f64 = 0.9;
 /// The approximate number of steps that the witness records. A longer combination is repeated with fewer commits.
 const MAX_STEPS: f64 = 100_000.0;
 
@@ -101,11 +99,8 @@ impl<'a> Candidate<'a> {
         let leader =
             cell.conduct.as_ref().and_then(|conduct| conduct.leader).filter(|_| !rotates).map(ReplicaId);
         let floor = Floor::of(job, &spec, leader)?;
-        let served_per_s = value(cell, metric::THROUGHPUT_PER_S);
-        if value(cell, metric::SUCCESS_RATIO) < 1.0
-            || cell.offered_per_s.is_some_and(|offered| served_per_s < MIN_SERVED_SHARE * offered)
-        {
-            return Err("it did not serve its load".into());
+        if value(cell, metric::SUCCESS_RATIO) < 1.0 {
+            return Err("some of its requests failed or timed out".into());
         }
         Ok(Candidate { cell, spec, floor, median_ns: value(cell, metric::CLIENT_LATENCY_NS_P50) })
     }
@@ -127,8 +122,8 @@ impl<'a> Candidate<'a> {
         };
         let mut steps = witness.take();
         steps.retain(|seen| (answer.submitted..=answer.decided).contains(&seen.at));
-        let legs = path::follow(&link_steps(steps), &answer, &self.spec.client_delays, self.floor.delays);
-        Ok(legs.map(|legs| describe::commit_path(Cell::of(self.cell), &legs, &self.floor)))
+        let path = path::follow(&link_steps(steps), &answer, &self.spec, self.floor.delays);
+        Ok(path.map(|path| describe::commit_path(Cell::of(self.cell), &path, &self.floor)))
     }
 
     /// Returns the plan with few enough commits for a witness.

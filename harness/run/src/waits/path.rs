@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use consensus_bench_schedules::history::{LinkedEntry, is_input, is_routine, message_name};
-use protocol_core::simulation::Step;
-use protocol_core::{Answered, CommandId, ReplicaId, Time};
+use protocol_core::simulation::{Passed, Step};
+use protocol_core::{Answered, CommandId, ReplicaId, SimulationSpec, Time};
 
 /// One part of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,20 +34,29 @@ pub(super) enum LegKind {
     Answer,
 }
 
-/// Returns the legs from the request to the answer, or `None` if the steps don't connect them. `history` has the steps
-/// between the two, and `delays` is the number of messages in sequence that the floor allows.
+/// The way from a request to its answer.
+pub(super) struct Path {
+    pub(super) legs: Vec<Leg>,
+    /// The reason why the path does not lead through a nearer replica, if its leader sent that one the command too late.
+    pub(super) held_back: Option<String>,
+}
+
+/// Returns the path, or `None` if the steps don't connect the request and its answer. `history` has the steps between the
+/// two, and `delays` is the number of messages in sequence that the floor allows.
 pub(super) fn follow(
     history: &[LinkedEntry],
     answer: &Answered,
-    client_delays: &[Duration],
+    spec: &SimulationSpec,
     delays: usize,
-) -> Option<Vec<Leg>> {
-    let last = answering_step(history, answer, client_delays)?;
-    let has_all_messages = |legs: &Vec<Leg>| legs.iter().filter(|leg| leg.is_message()).count() >= delays;
+) -> Option<Path> {
+    let last = answering_step(history, answer, &spec.client_delays)?;
     // Heartbeats count as carrying the command only if other messages can't have committed it.
-    let legs = Knowledge::of(history, answer.id, delays, false).path_to(last, answer);
-    legs.filter(has_all_messages)
-        .or_else(|| Knowledge::of(history, answer.id, delays, true).path_to(last, answer))
+    [false, true].into_iter().find_map(|counts_heartbeats| {
+        let knowledge = Knowledge::of(history, answer.id, delays, counts_heartbeats);
+        let legs = knowledge.path_to(last, answer)?;
+        let is_whole = counts_heartbeats || legs.iter().filter(|leg| leg.is_message()).count() >= delays;
+        is_whole.then(|| Path { held_back: knowledge.held_back(&legs, spec, answer.decided), legs })
+    })
 }
 
 impl Leg {
@@ -131,6 +140,41 @@ impl<'a> Knowledge<'a> {
             legs.push(leg(replica?, kind, self.history[earlier].at, at));
             step = earlier;
         }
+    }
+
+    /// Describes why a replica that is nearer to the leader than the path's follower could not answer by the time `decided`.
+    fn held_back(&self, legs: &[Leg], spec: &SimulationSpec, decided: Time) -> Option<String> {
+        let leader = legs.first()?.replica;
+        let follower = legs.iter().find(|leg| leg.is_message())?.replica;
+        let round_trip = |peer: ReplicaId| {
+            spec.links[leader.index()][peer.index()].delay + spec.links[peer.index()][leader.index()].delay
+        };
+        let mut nearer = ReplicaId::all(spec.replicas)
+            .filter(|&peer| peer != leader && round_trip(peer) < round_trip(follower));
+        nearer.find_map(|peer| {
+            let Some((step, message)) = self.first_send(leader, peer) else {
+                return Some(format!("replica {leader} sends nothing to the nearer replica {peer}"));
+            };
+            if self.history[step].at + round_trip(peer) <= decided {
+                return None;
+            }
+            let input = self.describe_round(&self.round_of(step));
+            let name = message_name(message);
+            Some(format!(
+                "replica {leader} waits for {input}, and only then sends {name} to the nearer replica {peer}"
+            ))
+        })
+    }
+
+    /// Returns the first message between two replicas that can be about the command, with its step.
+    fn first_send(&self, from: ReplicaId, to: ReplicaId) -> Option<(usize, &'a Passed)> {
+        self.history.iter().enumerate().find_map(|(index, entry)| match entry.step()? {
+            step @ Step::Sent(message, _) if entry.replica == Some(from) && message.peer == to => self.news
+                [index]
+                .filter(|_| self.counts_heartbeats || !is_routine(step))
+                .map(|_| (index, message)),
+            _ => None,
+        })
     }
 
     /// Returns what led to a step's round, with the earlier step at which that began. The inner `None` stands for the
