@@ -21,7 +21,7 @@ pub struct UnservedLoad {
 
 impl UnservedLoad {
     /// Returns the load of an open loop in virtual time, if it was not served.
-    pub(super) fn of_cell(cell: &ExactCell) -> Option<UnservedLoad> {
+    pub(crate) fn of_cell(cell: &ExactCell) -> Option<UnservedLoad> {
         let offered_per_s = cell.offered_per_s?;
         let served_per_s = cell.metric(metric::THROUGHPUT_PER_S)?.value;
         let seconds = if served_per_s > 0.0 { cell.commits as f64 / served_per_s } else { f64::INFINITY };

@@ -17,6 +17,7 @@ use consensus_bench_schedules::history::link_steps;
 use protocol_core::simulation::Witness;
 use protocol_core::{Answered, Order, ReplicaId, SimulationSpec};
 
+use crate::bottlenecks::UnservedLoad;
 use crate::costs::CostModel;
 use crate::job::Job;
 use crate::runner::RunError;
@@ -99,8 +100,8 @@ impl<'a> Candidate<'a> {
         let leader =
             cell.conduct.as_ref().and_then(|conduct| conduct.leader).filter(|_| !rotates).map(ReplicaId);
         let floor = Floor::of(job, &spec, leader)?;
-        if value(cell, metric::SUCCESS_RATIO) < 1.0 {
-            return Err("some of its requests failed or timed out".into());
+        if value(cell, metric::SUCCESS_RATIO) < 1.0 || UnservedLoad::of_cell(cell).is_some() {
+            return Err("it did not serve its load".into());
         }
         Ok(Candidate { cell, spec, floor, median_ns: value(cell, metric::CLIENT_LATENCY_NS_P50) })
     }
