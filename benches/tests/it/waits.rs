@@ -360,6 +360,21 @@ fn a_byzantine_protocol_is_measured_against_the_floor_of_its_own_leader() {
 }
 
 #[test]
+fn a_path_under_load_has_only_the_messages_of_its_own_command() {
+    let suite = consensus_bench_suite::suite();
+    let load = r#"topologies = ["lan"], replicas = [3], clients = [1], rates_per_s = [1000], costs = { fsync_ns = 2000000 }"#;
+    for (name, expected) in
+        [("pbft", &["PrePrepare", "Prepare", "Commit"][..]), ("omnipaxos", &["AcceptDecide", "Accepted"])]
+    {
+        let Some(Waits::Path(path)) = waits_of(&suite, name, load) else { panic!("{name} has no path") };
+        let messages = path.waits.iter().filter_map(|wait| wait.what.split_once(" travels from replica"));
+        let names: Vec<_> = messages.map(|(name, _)| name).filter(|name| *name != "the answer").collect();
+        assert_eq!(names, expected, "{path:#?}");
+        assert!(path.cause.contains("flush"), "{path:#?}");
+    }
+}
+
+#[test]
 fn the_run_its_page_and_recommend_show_the_path_and_say_why_there_is_none() {
     let place = Place::with("far.toml", scenario_file(FAR));
     let ran = place.says("run --file far.toml --protocol raft-rs --set max_inflight_messages=1");

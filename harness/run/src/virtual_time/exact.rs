@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{
-    ExactCell, ExactResult, Metric, Outcome, Places, Safety, ScenarioResult,
+    CellLoad, ExactCell, ExactResult, Metric, Outcome, Places, Safety, ScenarioResult,
 };
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::{metric, topology};
@@ -81,25 +81,30 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// Runs the load of a measured combination again, and returns the answers after its warm-up.
-pub(crate) fn answers_of_cell(
+/// Runs a load as it is run for a combination, and returns the answers after its warm-up.
+pub(crate) fn answers_of_load(
     job: &Job,
     plan: &ExactPlan,
     spec: &SimulationSpec,
-    cell: &ExactCell,
+    load: CellLoad,
 ) -> Result<Vec<Answered>, RunError> {
-    if let Some(rate_per_s) = cell.offered_per_s {
-        let mut cluster = exact_open::warmed_up(job, plan, spec)?;
-        cluster.clients.kept_answers = Some(Vec::new());
-        exact_open::offer(job, plan, &mut cluster, rate_per_s);
-        return Ok(cluster.clients.kept_answers.take().unwrap_or_default());
-    }
-    let mut clients = VirtualClients::start(&*job.protocol, spec, job.scenario.payload_bytes)?;
-    let mut load = VirtualClosedLoop::start(&mut clients, cell.clients, Patience::Unlimited);
-    load.warm_up(plan.warm_up_commits.max(1))?;
-    load.clients.kept_answers = Some(Vec::new());
-    load.measure(plan.closed_loop_requests(cell.clients))?;
-    Ok(clients.kept_answers.take().unwrap_or_default())
+    let kept = match load {
+        CellLoad::RatePerS(rate_per_s) => {
+            let mut cluster = exact_open::warmed_up(job, plan, spec)?;
+            cluster.clients.kept_answers = Some(Vec::new());
+            exact_open::offer(job, plan, &mut cluster, rate_per_s);
+            cluster.clients.kept_answers.take()
+        }
+        CellLoad::Clients(count) => {
+            let mut clients = VirtualClients::start(&*job.protocol, spec, job.scenario.payload_bytes)?;
+            let mut closed = VirtualClosedLoop::start(&mut clients, count, Patience::Unlimited);
+            closed.warm_up(plan.warm_up_commits.max(1))?;
+            closed.clients.kept_answers = Some(Vec::new());
+            closed.measure(plan.closed_loop_requests(count))?;
+            clients.kept_answers.take()
+        }
+    };
+    Ok(kept.unwrap_or_default())
 }
 
 /// Measures the messages that an idle cluster sends, which is the cost of each of many groups.

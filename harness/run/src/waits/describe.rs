@@ -126,9 +126,12 @@ fn of_flushes(legs: &[Leg], floor: &Floor) -> Option<Excess> {
         );
         return Some(Excess { duration_ns, words, legs: flushes });
     }
-    let longest = flushes.into_iter().max_by_key(|&index| legs[index].duration_ns)?;
-    let words = format!("the flush of replica {} queues behind an earlier one", legs[longest].replica);
-    Some(Excess { duration_ns, words, legs: vec![longest] })
+    let words = match flushes[..] {
+        [] => return None,
+        [only] => format!("the flush of replica {} queues behind an earlier one", legs[only].replica),
+        _ => format!("its {} flushes queue behind earlier ones", flushes.len()),
+    };
+    Some(Excess { duration_ns, words, legs: flushes })
 }
 
 /// Merges the middle of a long path into one wait.

@@ -11,7 +11,7 @@ mod path;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Cell, CommitPath, ExactCell, Outcome, ScenarioResult, Waits};
+use consensus_bench_data::results::{Cell, CellLoad, CommitPath, ExactCell, Outcome, ScenarioResult, Waits};
 use consensus_bench_data::scenario::{ExactPlan, Work};
 use consensus_bench_schedules::history::link_steps;
 use protocol_core::simulation::Witness;
@@ -21,14 +21,18 @@ use crate::bottlenecks::UnservedLoad;
 use crate::costs::CostModel;
 use crate::job::Job;
 use crate::runner::RunError;
-use crate::virtual_time::exact::answers_of_cell;
+use crate::virtual_time::exact::answers_of_load;
 use crate::virtual_time::{VirtualCluster, isolated, simulation_spec};
 use floor::Floor;
+use path::{Path, Pattern};
 
 /// The ratio to the floor above which a response time is explained.
 const MAX_OVER_FLOOR: f64 = 1.25;
 /// The approximate number of steps that the witness records. A longer combination is repeated with fewer commits.
 const MAX_STEPS: f64 = 100_000.0;
+/// The most combinations that are traced, and the most requests that are followed in each.
+const MAX_TRACED: usize = 3;
+const MAX_FOLLOWED: usize = 5;
 
 /// A combination whose floor is known.
 struct Candidate<'a> {
@@ -63,12 +67,25 @@ fn slowest_path(job: &Job, plan: &ExactPlan, cells: &[ExactCell]) -> Result<Opti
     if let Some(Err(reason)) = candidates.first().filter(|_| candidates.iter().all(Result::is_err)) {
         return Err(reason.clone());
     }
-    let slow = candidates.into_iter().flatten().filter(|one| one.floor.is_exceeded_by(one.median_ns));
-    let chosen = slow
-        .min_by(|a, b| a.cell.replicas.cmp(&b.cell.replicas).then(b.over_floor().total_cmp(&a.over_floor())));
-    let Some(chosen) = chosen else { return Ok(None) };
-    let path = chosen.trace(job, plan).map_err(failed)?;
-    path.map(Some).ok_or_else(|| "the slow requests did not occur again when they were traced".into())
+    let mut slow: Vec<_> =
+        candidates.into_iter().flatten().filter(|one| one.floor.is_exceeded_by(one.median_ns)).collect();
+    slow.sort_by(|a, b| {
+        a.cell.replicas.cmp(&b.cell.replicas).then(b.over_floor().total_cmp(&a.over_floor()))
+    });
+    for candidate in slow.iter().take(MAX_TRACED) {
+        if let Some(path) = candidate.trace(job, plan).map_err(failed)? {
+            return Ok(Some(path));
+        }
+    }
+    match slow.first() {
+        Some(one) => Err(format!(
+            "it takes {:.1} times its floor ({}), but its messages mix with those of other commands; try \
+             `clients = [1]` or a lower rate",
+            one.over_floor(),
+            Cell::of(one.cell)
+        )),
+        None => Ok(None),
+    }
 }
 
 /// Returns whether another replica leads after a few commits, although nothing has failed.
@@ -110,21 +127,44 @@ impl<'a> Candidate<'a> {
         self.median_ns / self.floor.response_ns() as f64
     }
 
-    /// Runs the combination with a witness, and returns the path of the request that is nearest to the median.
+    /// Returns the path of a typical request, or `None` if it is not clear.
     fn trace(&self, job: &Job, plan: &ExactPlan) -> Result<Option<CommitPath>, RunError> {
-        let witness = Witness::of_all();
         let plan = self.shortened(plan);
-        let answers = witness.during(|| answers_of_cell(job, &plan, &self.spec, self.cell))?;
-        // Among equals the latest one is taken, which is furthest from the cluster's start.
-        let committed = answers.into_iter().rev().filter(|answer| answer.outcome.is_ok());
-        let typical = committed.min_by_key(|answer| response_ns(answer).abs_diff(self.median_ns as u64));
-        let Some(answer) = typical.filter(|one| self.floor.is_exceeded_by(response_ns(one) as f64)) else {
-            return Ok(None);
-        };
-        let mut steps = witness.take();
-        steps.retain(|seen| (answer.submitted..=answer.decided).contains(&seen.at));
-        let path = path::follow(&link_steps(steps), &answer, &self.spec, self.floor.delays);
-        Ok(path.map(|path| describe::commit_path(Cell::of(self.cell), &path, &self.floor)))
+        let mut pattern = Pattern { delays: self.floor.delays, names: Vec::new() };
+        if self.cell.clients != 1 {
+            let brief = ExactPlan { warm_up_commits: 1, commits: 1, ..plan.clone() };
+            let Some(lone) = self.typical_path(job, &brief, CellLoad::Clients(1), &pattern)? else {
+                return Ok(None);
+            };
+            pattern.names = lone.message_names();
+            pattern.names.drain(..pattern.names.len().saturating_sub(pattern.delays));
+        }
+        let cell = Cell::of(self.cell);
+        let path = self.typical_path(job, &plan, cell.load, &pattern)?;
+        let path = path.map(|path| describe::commit_path(cell, &path, &self.floor));
+        Ok(path.filter(|path| self.floor.is_exceeded_by(path.response_ns() as f64)))
+    }
+
+    /// Runs a load with a witness, and follows the requests that are nearest to the median until one has a clear path.
+    fn typical_path(
+        &self,
+        job: &Job,
+        plan: &ExactPlan,
+        load: CellLoad,
+        pattern: &Pattern,
+    ) -> Result<Option<Path>, RunError> {
+        let witness = Witness::of_all();
+        let mut answers = witness.during(|| answers_of_load(job, plan, &self.spec, load))?;
+        answers.retain(|answer| answer.outcome.is_ok());
+        // Among equals the latest one comes first, which is furthest from the cluster's start.
+        answers.reverse();
+        answers.sort_by_key(|answer| response_ns(answer).abs_diff(self.median_ns as u64));
+        let steps = witness.take();
+        Ok(answers.iter().take(MAX_FOLLOWED).find_map(|answer| {
+            let meanwhile =
+                steps.iter().filter(|seen| (answer.submitted..=answer.decided).contains(&seen.at));
+            path::follow(&link_steps(meanwhile.cloned().collect()), answer, &self.spec, pattern)
+        }))
     }
 
     /// Returns the plan with few enough commits for a witness.

@@ -4,6 +4,9 @@
 //! for a timer, or for the answer to an earlier message. So the path follows only messages whose sender could already know
 //! of the command. For any other input the replica has waited, from the moment when it last learnt something about the
 //! command.
+//!
+//! A step does not say which commands a message is about, and under load a replica gets several inputs at one instant. The
+//! messages of a lone commit therefore guide the choice, and a path that does not end with them is given up.
 
 use std::time::Duration;
 
@@ -41,22 +44,46 @@ pub(super) struct Path {
     pub(super) held_back: Option<String>,
 }
 
-/// Returns the path, or `None` if the steps don't connect the request and its answer. `history` has the steps between the
-/// two, and `delays` is the number of messages in sequence that the floor allows.
+/// The sequence of messages that a path is expected to end with.
+pub(super) struct Pattern {
+    /// The number of messages in sequence that the floor allows.
+    pub(super) delays: usize,
+    /// The names of that many last messages of a lone commit, or none if the path is itself that of a lone commit.
+    pub(super) names: Vec<String>,
+}
+
+/// Returns the path, or `None` if the steps don't show it. `history` has the steps between the request and its answer.
 pub(super) fn follow(
     history: &[LinkedEntry],
     answer: &Answered,
     spec: &SimulationSpec,
-    delays: usize,
+    pattern: &Pattern,
 ) -> Option<Path> {
     let last = answering_step(history, answer, &spec.client_delays)?;
     // Heartbeats count as carrying the command only if other messages can't have committed it.
-    [false, true].into_iter().find_map(|counts_heartbeats| {
-        let knowledge = Knowledge::of(history, answer.id, delays, counts_heartbeats);
-        let legs = knowledge.path_to(last, answer)?;
-        let is_whole = counts_heartbeats || legs.iter().filter(|leg| leg.is_message()).count() >= delays;
+    let path = [false, true].into_iter().find_map(|counts_heartbeats| {
+        let knowledge = Knowledge::of(history, answer.id, pattern.delays, counts_heartbeats);
+        let legs = knowledge.path_to(last, answer, &pattern.names)?;
+        let is_whole =
+            counts_heartbeats || legs.iter().filter(|leg| leg.is_message()).count() >= pattern.delays;
         is_whole.then(|| Path { held_back: knowledge.held_back(&legs, spec, answer.decided), legs })
-    })
+    })?;
+    let names = path.message_names();
+    // A flush serves many commands, so further messages between flushes may belong to any of them.
+    let is_mixed =
+        names.len() > pattern.names.len() && path.legs.iter().any(|leg| leg.kind == LegKind::Flush);
+    (pattern.names.is_empty() || names.ends_with(&pattern.names) && !is_mixed).then_some(path)
+}
+
+impl Path {
+    /// Returns the names of the messages in their order.
+    pub(super) fn message_names(&self) -> Vec<String> {
+        let names = self.legs.iter().filter_map(|leg| match &leg.kind {
+            LegKind::Message { name, .. } => Some(name.clone()),
+            _ => None,
+        });
+        names.collect()
+    }
 }
 
 impl Leg {
@@ -79,6 +106,14 @@ fn answering_step(history: &[LinkedEntry], answer: &Answered, client_delays: &[D
     let mut steps = (0..history.len()).rev().filter(is_in_time);
     // A replica may also reply without applying the command.
     steps.clone().filter(applies).find(was_asked).or_else(|| steps.find(was_asked))
+}
+
+/// The input that comes next on the way back to the request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Expected<'a> {
+    Anything,
+    Message(&'a str),
+    Request,
 }
 
 /// The knowledge of one command that each step's replica can have.
@@ -126,13 +161,19 @@ impl<'a> Knowledge<'a> {
         }
     }
 
-    fn path_to(&self, last: usize, answer: &Answered) -> Option<Vec<Leg>> {
+    fn path_to(&self, last: usize, answer: &Answered, names: &[String]) -> Option<Vec<Leg>> {
         let mut step = last;
         let mut legs =
             vec![leg(self.history[last].replica?, LegKind::Answer, answer.decided, answer.answered)];
         loop {
             let LinkedEntry { at, replica, .. } = self.history[step];
-            let Some((kind, earlier)) = self.leg_before(step)? else {
+            let messages = legs.iter().filter(|leg| leg.is_message()).count();
+            let expected = match names.iter().rev().nth(messages) {
+                Some(name) => Expected::Message(name),
+                None if names.is_empty() => Expected::Anything,
+                None => Expected::Request,
+            };
+            let Some((kind, earlier)) = self.leg_before(step, expected)? else {
                 legs.push(leg(replica?, LegKind::Request, answer.submitted, at));
                 legs.reverse();
                 return Some(legs);
@@ -179,19 +220,43 @@ impl<'a> Knowledge<'a> {
 
     /// Returns what led to a step's round, with the earlier step at which that began. The inner `None` stands for the
     /// request itself.
-    fn leg_before(&self, step: usize) -> Option<Option<(LegKind, usize)>> {
+    fn leg_before(&self, step: usize, expected: Expected) -> Option<Option<(LegKind, usize)>> {
         let round = self.round_of(step);
-        let nearest = round.iter().filter_map(|&input| Some((self.chain_to(input)?, input))).max();
-        if let Some((_, input)) = nearest {
-            let Step::Received(message) = self.history[input].step()? else { return Some(None) };
-            let kind = LegKind::Message { name: message_name(message), from: message.peer };
-            return Some(Some((kind, self.history[input].cause?)));
+        let inputs = round
+            .iter()
+            .filter_map(|&input| Some((self.is_expected(input, expected), self.chain_to(input)?, input)));
+        let best = inputs.max();
+        // A message that leaves as a flush ends was held for it, whatever else arrives at that instant.
+        let is_send = matches!(self.history[step].step(), Some(Step::Sent(..)));
+        if (is_send || !best.is_some_and(|(is_expected, ..)| is_expected))
+            && let Some(request) = self.flush_request(&round, expected)
+        {
+            return Some(Some((LegKind::Flush, request)));
         }
-        let since = self.news[step]?.step;
-        Some(Some(match self.flush_request(&round, since) {
-            Some(request) => (LegKind::Flush, request),
-            None => (LegKind::Idle(self.describe_round(&round)), since),
-        }))
+        let Some((.., input)) = best else {
+            let since =
+                if expected == Expected::Request { self.first_news(step)? } else { self.news[step]?.step };
+            return Some(Some((LegKind::Idle(self.describe_round(&round)), since)));
+        };
+        let Step::Received(message) = self.history[input].step()? else { return Some(None) };
+        let kind = LegKind::Message { name: message_name(message), from: message.peer };
+        Some(Some((kind, self.history[input].cause?)))
+    }
+
+    fn is_expected(&self, input: usize, expected: Expected) -> bool {
+        self.chain_to(input).is_some()
+            && match (expected, self.history[input].step()) {
+                (Expected::Message(name), Some(Step::Received(message))) => message_name(message) == name,
+                (Expected::Request, Some(Step::Requested(_))) | (Expected::Anything, _) => true,
+                _ => false,
+            }
+    }
+
+    /// Returns the input from which a step's replica has first learnt of the command.
+    fn first_news(&self, step: usize) -> Option<usize> {
+        (0..=step).find(|&index| {
+            self.history[index].replica == self.history[step].replica && self.news[index].is_some()
+        })
     }
 
     /// Returns the inputs that a step's replica has handled at the same instant, up to that step. A flush that took no time
@@ -208,20 +273,25 @@ impl<'a> Knowledge<'a> {
             .collect()
     }
 
-    /// Returns the first request after the step `since` of a flush that a round completes. One flush serves all requests
-    /// that waited for it.
-    fn flush_request(&self, round: &[usize], since: usize) -> Option<usize> {
+    /// Returns the request of a flush that a round completes. One flush serves all requests that waited for it, so this is
+    /// the first that follows the expected input, or else the first since the replica has learnt of the command.
+    fn flush_request(&self, round: &[usize], expected: Expected) -> Option<usize> {
         let completed = |index: usize| match self.history[index].step() {
             Some(Step::Flushed(token)) => Some(token.0),
             _ => None,
         };
         let newest = round.iter().filter_map(|&input| completed(input)).max()?;
         let first = *round.last()?;
-        let own = (since..first).filter(|&index| self.history[index].replica == self.history[first].replica);
+        let own = (self.first_news(first)?..first)
+            .filter(|&index| self.history[index].replica == self.history[first].replica);
         let done_before = own.clone().filter_map(completed).max();
-        own.into_iter().find(|&index| {
+        let mut served = own.filter(|&index| {
             matches!(self.history[index].step(), Some(Step::Flushes(token)) if Some(token.0) > done_before && token.0 <= newest)
-        })
+        });
+        let follows_expected = |&request: &usize| {
+            self.round_of(request).into_iter().any(|input| self.is_expected(input, expected))
+        };
+        served.clone().find(follows_expected).or_else(|| served.next())
     }
 
     /// Describes the most telling input of a round.
