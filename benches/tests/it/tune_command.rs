@@ -310,3 +310,24 @@ fn invalid_tuning_arguments_are_refused_in_one_line() {
     let error = place.refuses("run --file s.toml --protocol raft-rs --settings bad.toml", 2);
     assert!(error.contains("bad.toml: `raft` is a family"), "{error}");
 }
+
+#[test]
+fn a_time_out_below_the_round_trip_is_named_and_is_no_success() {
+    let place = Place::with(
+        "s.toml",
+        "[[scenario]]\nname = \"impatient\"\ntimeout_ms = 100\n[scenario.measure]\nkind = \"exact\"\ntopologies = [\"wan3\"]\n\
+         replicas = [3]\nclients = [2]\nrates_per_s = [20]\ncommits = 100\nwarm_up_commits = 20\nrecovery = false",
+    );
+    let tune = "tune raft-rs --file s.toml --scenario impatient";
+    for flags in ["--goal min-p99 --blocks 8 --no-history", "--adapt --intervals 20 --target p99<500ms"] {
+        let ran = place.run(&format!("{tune} {flags}"));
+        let said = text(&[ran.stdout, ran.stderr].concat());
+        assert!(
+            !ran.status.success() && said.contains("`timeout_ms`") && !said.contains("overloaded"),
+            "{said}"
+        );
+    }
+    place.says("run --file s.toml --protocol raft-rs");
+    let advice = place.says("recommend latest");
+    assert!(advice.contains("raise the scenario's `timeout_ms`"), "{advice}");
+}

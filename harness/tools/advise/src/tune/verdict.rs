@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use consensus_bench_data::scenario::Work;
+use consensus_bench_load::interrupt;
 use consensus_bench_load::ledger::MIN_SUCCESS_FOR_P99;
 use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_USAGE};
 use consensus_bench_run::runner::RunError;
@@ -89,6 +90,9 @@ pub(super) fn is_slight_overload(offered_per_s: f64, commits_per_s: f64) -> bool
 
 /// Describes a cluster that falls behind its load.
 pub(super) fn overload_words(commits_per_s: f64) -> String {
+    if commits_per_s == 0.0 {
+        return "no request is answered within the time-out, which a longer `timeout_ms` may change".into();
+    }
     format!("the cluster is overloaded, and commits only {}/s while a backlog grows", count(commits_per_s))
 }
 
@@ -101,6 +105,9 @@ pub(crate) fn judge(
     mut tuning: Tuning,
 ) -> Result<JudgedTuning, TuneError> {
     let Some(target) = trial.target else {
+        if tuning.best.is_none() {
+            require_answers(trial, options)?;
+        }
         return Ok(JudgedTuning { tuning, target_verdict: None, unmet: None });
     };
     let changes = tuning.best.iter().flat_map(|best| &best.changes);
@@ -129,6 +136,19 @@ pub(crate) fn judge(
         unmet = Some([reason].into_iter().chain(tuning.stands.clone()).collect::<Vec<_>>().join("; "));
     }
     Ok(JudgedTuning { tuning, target_verdict: Some(verdict), unmet })
+}
+
+/// Fails if most requests time out with the current settings. All candidates then have the time-out as their response
+/// time, and none looks better.
+fn require_answers(trial: &Trial, options: &TuneOptions) -> Result<(), TuneError> {
+    let sample = trial.block(&SettingValues::new(), options.block, options.seed)?;
+    if sample.success < 0.5 && sample.disturbed.is_empty() && !interrupt::requested() {
+        return Err(TuneError::NothingToCompareWith(format!(
+            "{} of the requests were answered within the time-out; raise the scenario's `timeout_ms`, or lower its load",
+            share(sample.success)
+        )));
+    }
+    Ok(())
 }
 
 /// A block that is long enough to show a backlog.
@@ -210,10 +230,8 @@ impl LongBlock {
     fn judge(&self, sample: &Sample, target: P99Target) -> (TargetVerdict, String) {
         let p99 = format!("p99 is {} under a lasting load", in_unit(sample.response_ns_p99, "ns"));
         if self.is_overloaded(sample) {
-            (
-                TargetVerdict::Unreachable,
-                format!("{}: lower the rate", overload_words(sample.throughput_per_s)),
-            )
+            let remedy = if sample.throughput_per_s > 0.0 { ": lower the rate" } else { "" };
+            (TargetVerdict::Unreachable, format!("{}{remedy}", overload_words(sample.throughput_per_s)))
         } else if sample.response_ns_p99 >= target.below_ns {
             match sample.disturbed.first() {
                 Some(why) => (TargetVerdict::NotJudged, format!("{p99}, but it was disturbed: {why}")),

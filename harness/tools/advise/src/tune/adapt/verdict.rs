@@ -54,7 +54,8 @@ impl Unreachable {
     pub(super) fn describe(&self, target: &str) -> String {
         let Unreachable { best, tunable, overloaded_at_per_s } = self;
         let more = match overloaded_at_per_s {
-            Some(per_s) => format!("Lower the rate: {}", overload_words(*per_s)),
+            Some(0.0) => format!("That is only a bound: {}", overload_words(0.0)),
+            Some(per_s) => format!("That is only a bound. Lower the rate: {}", overload_words(*per_s)),
             None => "Not every value was tried".into(),
         };
         format!(
