@@ -161,7 +161,7 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
         facts.response_floor_ns().map_or("no configured delay".into(), format_duration),
         knob.name
     );
-    let left = ((response - excess) / response).max(1e-3);
+    let left = ((response - linger.min(excess)) / response).max(1e-3);
     let also =
         facts.knobs_of(Role::Linger).filter(|other| other.name != knob.name && other.value > other.default);
     let with: BTreeMap<String, f64> = also.map(|other| (other.name.clone(), other.default)).collect();
@@ -172,11 +172,7 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
         .set(&knob.name, knob.value)
         .seen(facts, "requests_in_flight", in_flight, None, "1")
         .change(knob.change_to(to))
-        .expected(best_case_effect(
-            metric::RESPONSE_NS_P50,
-            left,
-            "responses take only the delay of the links",
-        ));
+        .expected(best_case_effect(metric::RESPONSE_NS_P50, left, "no command waits for its batch"));
     Some(Finding { with, ..found })
 }
 
