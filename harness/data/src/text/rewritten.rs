@@ -12,7 +12,10 @@ pub(super) fn rewritten(text: &str, offset: usize, expected: Option<&str>) -> Op
     let bare = written.trim_matches(['"', '\'']);
     let number = typed_number(key, bare).filter(|number| number.is_finite());
     let value = match expected {
-        Some("a sequence") if written.parse::<f64>().is_ok() => format!("[{written}]"),
+        // A list of numbers has a plural or a unit in its name, and a list of tables has neither.
+        Some("a sequence") if written.parse::<f64>().is_ok() && (key.ends_with('s') || key.contains('_')) => {
+            format!("[{written}]")
+        }
         Some("a boolean") => typed_switch(bare)?.to_string(),
         Some("f64") => number?.to_string(),
         Some(count) if NUMBER_TYPES.contains(&count) => {

@@ -21,7 +21,8 @@ const MIN_MEASURED_FACTOR: f64 = 1.5;
 const FACTOR_FROM_ZERO: f64 = 2.0;
 
 /// The metrics that an answer shows in another form wherever they exist, or that repeat one of its columns.
-const SHOWN_OTHERWISE: [&Key; 13] = [
+const SHOWN_OTHERWISE: [&Key; 14] = [
+    metric::SUCCESS_RATIO,
     metric::LEADER_LATENCY_NS_P50,
     metric::LEADER_LATENCY_NS_P99,
     metric::ROUNDS_PER_COMMIT,

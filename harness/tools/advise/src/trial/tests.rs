@@ -62,7 +62,7 @@ fn load_is_derived_from_scenario_and_goal() {
     assert_eq!(load(open_loop_scenario(), Goal::MinP99), open(700.0));
     assert_eq!(load(open_loop_scenario(), Goal::MinCost), open(700.0));
     assert_eq!(load(virtual_scenario(vec![]), Goal::MinP99), LoadKind::Closed { clients: 32 });
-    assert_eq!(load(virtual_scenario(vec![60.0, 60.0]), Goal::MinP99), open(50.0));
+    assert_eq!(load(virtual_scenario(vec![50.0, 60.0]), Goal::MinP99), open(60.0));
     assert_eq!(load(virtual_scenario(vec![50.0]), Goal::MaxThroughput), LoadKind::Closed { clients: 32 });
 }
 
