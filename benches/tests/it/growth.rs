@@ -21,7 +21,7 @@ fn growing_traffic_reaches_the_table_the_report_and_the_advice() {
     // A later run with other advice does not displace it.
     place.says("run --scenario cost --protocol raft-rs --set max_size_per_msg_bytes=0");
     let advice = place.says("recommend");
-    assert!(advice.starts_with("1. omnipaxos, stalled_disk: in state transfer messages"), "{advice}");
+    assert!(advice.contains("\n1. omnipaxos, stalled_disk: in state transfer messages"), "{advice}");
     assert!(advice.contains("2. raft-rs, cost"), "{advice}");
 }
 

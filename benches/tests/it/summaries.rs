@@ -56,7 +56,7 @@ fn deployment_has_the_highest_rate_of_its_open_loops() {
                     replicas = [3], clients = [1], rates_per_s = [500, 3000], warm_up_commits = 16, commits = 1500, \
                     recovery = false }";
     for shown in run(scenario, "raft-rs") {
-        assert_eq!(shown.matches("1.50k").count(), 1, "{shown}");
+        assert_eq!(shown.matches("1.50k/s").count(), 1, "{shown}");
     }
 }
 

@@ -211,5 +211,5 @@ fn a_scenario_that_has_left_its_file_is_named() {
     assert!(!run("--baseline").1.contains("only the base"));
     repository.write("s.toml", &scenario("kept"));
     let said = run("--baseline").1;
-    assert!(said.contains("only the base has them: the scenario dropped. To accept that"), "{said}");
+    assert!(said.contains("only the base has them: the scenario dropped. If they were removed"), "{said}");
 }

@@ -94,13 +94,14 @@ fn comparable_numbers(row: &ScenarioResult, shown: &BTreeSet<&str>) -> BTreeMap<
             Variant::OutsideStalls => true,
             variant => variant == Variant::Plain && !numbers.contains_key(key),
         };
+        let is_without_disk =
+            key.is(metric::SYNCS_PER_COMMIT) && row.scenario.storage == StorageConfig::Memory;
         if is_headline
             && quantity.better != Better::Neither
             && !matches!(quantity.kind, Kind::Service | Kind::Stage)
             && !shown.contains(quantity.name)
             && !row.is_disturbed_in(metric)
-            // A log in memory has no fsync.
-            && !(key.is(metric::SYNCS_PER_COMMIT) && row.scenario.storage == StorageConfig::Memory)
+            && !is_without_disk
         {
             numbers.insert(key.shown(), classify(metric));
         }

@@ -75,12 +75,12 @@ fn details(named: &NamedRows) -> [Grid; 2] {
         Grid::of_rows(
             "Response times with the requests during the machine's stalls",
             named,
-            &Vec::from_iter(statistics),
+            &statistics.collect::<Vec<_>>(),
         ),
         Grid::of_rows(
             "The mean time of each stage",
             named,
-            &Vec::from_iter([samples].into_iter().chain(stages)),
+            &[samples].into_iter().chain(stages).collect::<Vec<_>>(),
         ),
     ]
 }
