@@ -27,7 +27,7 @@ pub(crate) fn section(material: &Material) -> Option<Markup> {
                 div.waits data-protocol=(one.protocol) {
                     p { (headline(one)) }
                     (diagram(path))
-                    (table(path).scrolling("The waits of a request").html())
+                    (table(path).scrolling(format!("The waits of {}", one.protocol)).html())
                 }
             }
         }

@@ -351,7 +351,7 @@ mod tests {
         insta::assert_snapshot!(show("1"));
         let withheld = show("5");
         assert!(
-            withheld.contains("withheld: safety violation\n  - replicas 0 and 2 differ at slot 7"),
+            withheld.contains("withheld: safety violation\nraft-rs: replicas 0 and 2 differ at slot 7"),
             "{withheld}"
         );
         assert!(!withheld.contains("response_ns"), "{withheld}");
