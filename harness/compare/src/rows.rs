@@ -110,7 +110,7 @@ pub struct Measurement {
     pub lower: Option<f64>,
     /// Upper end of the 95 % interval.
     pub upper: Option<f64>,
-    /// What is known of the true value, if a limit of the benchmark kept it from being measured.
+    /// The bound on the true value, if a limit of the benchmark kept it from being measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound: Option<Bound>,
 }

@@ -219,9 +219,9 @@ fn run_all<'a>(wanted: &[(usize, &'a str)], arguments: &Arguments) -> Vec<(&'a s
 /// The results of a check's process.
 struct Ended {
     verdict: Verdict,
-    /// What a pass leaves open. It may be empty.
+    /// A note on what a pass leaves open, which may be empty.
     note: String,
-    /// What the library printed.
+    /// The output of the library.
     printed: String,
 }
 

@@ -64,7 +64,7 @@ pub enum SourceError {
     #[error("{name} can't be built on this machine: {lack}")]
     Machine {
         name: String,
-        /// What the machine lacks, with the remedy.
+        /// The resource that the machine lacks, with the remedy.
         lack: &'static str,
     },
     /// The build did not produce the expected program.

@@ -1,5 +1,5 @@
 //! Classifies the work that a function's callees do for it, such as copying, allocating, encoding or hashing. Work
-//! that looks alike at the top of a stack is told apart by its callers: the allocator also frees, and `memcpy` also
+//! that looks alike at the top of a stack is classified by its callers: the allocator also frees, and `memcpy` also
 //! moves values and the contents of a growing collection.
 
 use std::collections::BTreeMap;
