@@ -227,9 +227,8 @@ impl<'a> Counter<'a> {
         // The judge asks again for a run that fails here, and reports it with its seed.
         runs.add(&rows.iter().flat_map(|row| row.runs_under(&seeds)).collect::<Vec<_>>()).ok();
         rows.iter_mut().for_each(|row| row.judge(runs));
-        // The verdict on sides that behave differently rests on the fresh seeds, and so does its cause.
-        let unlike = rows.iter_mut().filter(|row| !row.surveyed.behaves_alike() && row.is_confirmed());
-        self.divide(unlike.map(|row| &mut **row), |row| row.executed(runs, &seeds));
+        let unexplained = rows.iter_mut().filter(|row| row.needs_fresh_cause());
+        self.divide(unexplained.map(|row| &mut **row), |row| row.executed(runs, &seeds));
         for row in rows {
             if !row.is_loss() {
                 self.has_gain = Some(row.is_confirmed());

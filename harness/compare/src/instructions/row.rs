@@ -108,6 +108,13 @@ impl<'a> CountedRow<'a> {
         self.judged.findings.iter().any(|one| one.is_loss() || one.is_gain())
     }
 
+    /// Returns whether the fresh seeds have a result that the plain seed can't explain, because they have not confirmed its
+    /// change or because the sides behave differently.
+    pub(super) fn needs_fresh_cause(&self) -> bool {
+        let is_measured = self.judged.findings.iter().any(|one| one.change().is_some());
+        is_measured && !(self.surveyed.behaves_alike() && self.is_confirmed())
+    }
+
     /// Returns the function behind the change, if both sides behave alike.
     pub(super) fn alike_function(&self) -> Option<&str> {
         self.division.of_whole.function.as_deref().filter(|_| self.surveyed.behaves_alike())
@@ -166,7 +173,8 @@ impl<'a> CountedRow<'a> {
         let [before, after] = self.division.library;
         let added = after - before;
         // Less in the whole means that work has only moved between the library and its adapter.
-        let shows_in_whole = (self.totals[HEAD] - self.totals[BASE]) / added >= 0.5;
+        let shows_in_whole =
+            change.base.zip(change.head).is_some_and(|(base, head)| (head - base) / added >= 0.5);
         let is_notable = change.verdict == FindingVerdict::Passed
             && self.surveyed.behaves_alike()
             && added.abs() >= MIN_LIBRARY_INSTRUCTIONS.max(MIN_LIBRARY_CHANGE * before)

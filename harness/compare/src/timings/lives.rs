@@ -165,7 +165,7 @@ fn require_ageing_of_head(lives: [Life; 2]) -> LivesOrError {
     let [of_base, of_head] = [base, head].map(|life| count(life.commands() as f64));
     let how = if ending_pause(head).is_some() { "a pause uses up" } else { "it is too slow for" };
     let reason = format!(
-        "{how} the time of a long life: it ends after {of_head} commands, and the base after {of_base}"
+        "{how} the time limit of `long_life`: it ends after {of_head} commands, and the base after {of_base}"
     );
     Err(ComparisonError::Head(SideFailure::Failed, reason))
 }

@@ -77,7 +77,8 @@ pub enum ComparisonLoad {
         runs: u64,
         /// The way in which its rounds begin.
         start: Start,
-        /// Whether each round has a seed of its own, because the sides behave differently.
+        /// Whether each round has a seed of its own, because the sides behave differently. Otherwise only the rounds that
+        /// confirm a change have one.
         is_reseeded: bool,
         /// The approximate duration of a block.
         seconds: f64,

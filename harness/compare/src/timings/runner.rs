@@ -120,8 +120,11 @@ fn run_until_decided<'a>(
         progress(&format!("side by side: {}, {step}, pair {}", spec.name, rounds.count() + 1));
         let calibrate = || CalibratedBlocks::new(spec, files, plan, &[0.0, plan.injected_slowdown]);
         let blocks = one.blocks.get_or_insert_with(calibrate);
-        if let (Ok(blocks), ComparisonLoad::Workload { is_reseeded: true, .. }) = (&mut *blocks, spec.load) {
-            blocks.seed += 1;
+        // Equal counts can hide another order of messages, whose cost may be an accident of the plain seed.
+        let has_fresh_seed = matches!(spec.load, ComparisonLoad::Workload { is_reseeded, .. }
+            if is_reseeded || stage == DecidingStage::Confirmed);
+        if let Ok(blocks) = blocks {
+            blocks.seed += u64::from(has_fresh_seed);
         }
         let blocks = blocks.as_ref().map_err(Clone::clone);
         let measure = |blocks: &CalibratedBlocks<'_>| {
@@ -136,8 +139,7 @@ fn run_until_decided<'a>(
             }
             // An old bug of the base says nothing about the change, so the next seed takes the place of this one.
             Err(ComparisonError::Base(SideFailure::Failed | SideFailure::Unsafe, _))
-                if matches!(spec.load, ComparisonLoad::Workload { is_reseeded: true, .. })
-                    && one.skipped_seeds < MAX_SKIPPED_SEEDS =>
+                if has_fresh_seed && one.skipped_seeds < MAX_SKIPPED_SEEDS =>
             {
                 one.skipped_seeds += 1;
             }
@@ -371,6 +373,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use consensus_bench_data::scenario::Scenario;
+    use consensus_bench_run::workloads::{Costs, SMALL_WRITES, WorkloadOutcome};
 
     use super::*;
     use crate::shift::FindingVerdict;
@@ -479,6 +482,32 @@ mod tests {
         for result in run_comparisons(&comparisons, &plan(), |_| ()) {
             assert_eq!(result.metrics[BlockQuantity::CPU.metric].verdict, FindingVerdict::Passed);
         }
+    }
+
+    #[test]
+    fn a_workload_that_is_slower_only_under_the_plain_seed_passes() {
+        let folder = tempfile::tempdir().unwrap();
+        let answer = |cpu_ns| {
+            let outcomes = [WorkloadOutcome::Measured(Costs { cpu_ns, ..Costs::default() })];
+            format!("echo '{}'", serde_json::to_string(&outcomes).unwrap())
+        };
+        let [usual, slower] = [1_000, 1_100].map(answer);
+        let unlucky = format!("if grep -q '\"seeds\"'; then {usual}; else {slower}; fi");
+        let load = ComparisonLoad::Workload {
+            path: Some(SMALL_WRITES),
+            runs: 1,
+            start: Start::Screening,
+            is_reseeded: false,
+            seconds: 0.0,
+        };
+        let comparisons = [("unlucky", &unlucky), ("slower", &slower)].map(|(name, head)| PairedComparison {
+            load,
+            quantities: vec![BlockQuantity::WORKLOAD_CPU.with_min_tolerance(0.05)],
+            ..scripted(folder.path(), name, [&usual, head])
+        });
+        let results = run_comparisons(&comparisons, &plan(), |_| ());
+        let verdict = |index: usize| results[index].metrics[BlockQuantity::WORKLOAD_CPU.metric].verdict;
+        assert_eq!([0, 1].map(verdict), [FindingVerdict::Passed, FindingVerdict::Regressed]);
     }
 
     #[test]
