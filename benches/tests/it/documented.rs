@@ -1,5 +1,5 @@
 //! Names every Rust path that the manual shows, so that a lost one breaks the build, and reads files as a program does. The templates
-//! of `new` are compiled by their own tests.
+//! of `new` and the paths of the conformance suite are compiled by their own tests.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -9,7 +9,6 @@ use consensus_bench::results::{self, Number, NumberKind, RunResults, ScenarioRes
 use consensus_bench::scenario::{self, Scenario, ScenarioError, Work};
 use consensus_bench::suite::{Suite, SuiteError};
 use consensus_bench::{bench, cli, resources};
-use protocol_conformance::conformance::stores;
 use protocol_core::simulation::{Sent, Witness};
 use protocol_core::{Application, Change, Cluster, Fault, Operation, Protocol, Replica};
 use protocol_raft_rs::RaftRs;
@@ -41,7 +40,7 @@ fn harness() {
 }
 
 #[expect(dead_code, reason = "compiling it is the test")]
-fn contract<P: Protocol + 'static, R: Replica, C: Cluster, S: protocol_core::Store>(protocol: P, store: S) {
+fn contract<P: Protocol, R: Replica, C: Cluster>() {
     let _ = (P::descriptor, P::replicas, P::launch, P::simulate, P::supports);
     let _ = (P::survives_power_failure, P::recovers_when_idle, P::rare_settings);
     let _ = (R::FIFO, R::step, R::flush, R::read, R::change, R::show_state, R::wake_with, R::flush_failed);
@@ -56,12 +55,6 @@ fn contract<P: Protocol + 'static, R: Replica, C: Cluster, S: protocol_core::Sto
     let _ = (Application::snapshot, Application::note_members, Application::note_compaction);
     let _ = (protocol_core::Reply::answer, protocol_core::Reply::acknowledge);
     let _ = (Witness::log, Witness::see_state, Sent::count_to_down);
-    stores::what_was_flushed_outlasts_a_crash(&store);
-    stores::flushes_reach_the_disk(&store).unwrap();
-    protocol_conformance::run([protocol_conformance::Checks::of(protocol_core::OnStore::new(
-        protocol, store,
-    ))
-    .leader_steps_down()]);
 }
 
 #[expect(dead_code, reason = "compiling it is the test")]

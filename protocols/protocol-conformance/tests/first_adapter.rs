@@ -5,9 +5,19 @@
 mod toy;
 
 use protocol_conformance::conformance::listed::{Verdict, of_program};
-use protocol_conformance::conformance::{reads, replay, size};
-use protocol_core::Protocol;
+use protocol_conformance::conformance::{reads, replay, size, stores};
+use protocol_core::{OnStore, Protocol, Store};
 use toy::{InRealTimeOnly, Slip, WithSlip};
+
+/// Names the paths that the manual shows.
+#[expect(dead_code, reason = "compiling it is the test")]
+fn documented(protocol: impl Protocol + 'static, store: impl Store) {
+    stores::what_was_flushed_outlasts_a_crash(&store);
+    stores::flushes_reach_the_disk(&store).unwrap();
+    protocol_conformance::run([
+        protocol_conformance::Checks::of(OnStore::new(protocol, store)).leader_steps_down()
+    ]);
+}
 
 fn verdict(protocol: &dyn Protocol, name: &str) -> Verdict {
     of_program(false, &[]).iter().find(|check| check.name == name).unwrap().run(protocol).0
