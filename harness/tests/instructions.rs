@@ -12,11 +12,12 @@ use std::{env, fs, thread};
 
 use consensus_bench::cli;
 use consensus_bench::suite::Suite;
+use consensus_bench_data::scenario::Scenario;
 
 include!("../../protocols/consensus-bench-protocol/example.rs");
 
-/// The last byte is the change of this program: `0` for none, `C` for a checksum, `F` for a failure under `EAGER`, and `T` for a
-/// thread.
+/// The last byte is the change of this program: `0` for none, `C` for a checksum, `P` for one under the plain seed alone, `F` for a
+/// failure under `EAGER`, and `T` for a thread.
 static CHANGE: [u8; 27] = *b"the change of this program0";
 const EAGER: Tunable = Tunable::flag("eager_flag", false);
 /// Each replica holds more memory under this setting, so that it is worth counting.
@@ -56,18 +57,21 @@ impl Protocol for Changed {
             return Err(LaunchError::Settings("the checksum is never eager".into()));
         }
         let room = if spec.settings.get(&ROOMY) == 1.0 { 10_000 } else { 0 };
+        let has_checksum = change() == b'C' || change() == b'P' && spec.seed == Scenario::named("any").seed;
         Ok(Replicas::new(DriverOptions::of(&self.descriptor()), move |boot: Boot<Command>| {
-            Ok(Checking(Backup {
-                id: boot.id,
-                replicas: boot.replicas,
-                open: Vec::with_capacity(room),
-                delivered: 0,
-            }))
+            let open = Vec::with_capacity(room);
+            Ok(Checking {
+                backup: Backup { id: boot.id, replicas: boot.replicas, open, delivered: 0 },
+                has_checksum,
+            })
         }))
     }
 }
 
-struct Checking(Backup);
+struct Checking {
+    backup: Backup,
+    has_checksum: bool,
+}
 
 impl Replica for Checking {
     type Message = Packet;
@@ -75,10 +79,10 @@ impl Replica for Checking {
     const FIFO: bool = true;
 
     fn step(&mut self, now: Time, input: Input<Packet>, effects: &mut Effects<Self>) {
-        if change() == b'C' {
+        if self.has_checksum {
             black_box(checksum());
         }
-        self.0.step(now, input, effects);
+        self.backup.step(now, input, effects);
     }
 }
 
@@ -166,6 +170,14 @@ fn a_confirmed_loss_spares_the_instructions_under_other_settings(at: &Folder, se
     assert!(page().contains("small_writes/changed/roomy_flag=1"));
 }
 
+fn more_instructions_under_the_plain_seed_alone_are_no_change(at: &Folder, search_path: &str) {
+    if consensus_bench_callgrind::valgrind_version().is_none() {
+        return skip::unavailable("it needs valgrind: `apt-get install valgrind`");
+    }
+    let printed = at.compare("unlucky", OF_INSTRUCTIONS, search_path, 0);
+    assert!(printed.starts_with("Passed: no change was found"), "{printed}");
+}
+
 fn a_library_with_threads_is_not_counted(at: &Folder, search_path: &str) {
     if consensus_bench_callgrind::valgrind_version().is_none() {
         return skip::unavailable("it needs valgrind: `apt-get install valgrind`");
@@ -203,12 +215,15 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let at = Folder(tempfile::tempdir().unwrap());
-    for (name, change) in [("base", b'0'), ("checksum", b'C'), ("failing", b'F'), ("threaded", b'T')] {
+    for (name, change) in
+        [("base", b'0'), ("checksum", b'C'), ("unlucky", b'P'), ("failing", b'F'), ("threaded", b'T')]
+    {
         at.write_side(name, change);
     }
     let search_path = env::var("PATH").unwrap();
     more_instructions_block_with_their_function_and_are_counted_once(&at, &search_path);
     a_confirmed_loss_spares_the_instructions_under_other_settings(&at, &search_path);
+    more_instructions_under_the_plain_seed_alone_are_no_change(&at, &search_path);
     a_library_with_threads_is_not_counted(&at, &search_path);
     without_valgrind_a_note_says_what_is_not_seen(&at);
     a_setting_blocks_if_only_the_head_fails_under_it(&at, &search_path);

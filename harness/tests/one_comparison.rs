@@ -361,15 +361,16 @@ fn the_failures_of_a_new_protocol_are_not_known() {
 fn no_command_passes_if_a_step_fails() {
     let at = Workspace::new("better");
     at.call("base", "run --quiet --scenario idle --save-baseline before", 0);
-    let commands = [
+    let mut commands = [
         "--bench --baseline before",
         "compare target/base target/better",
         "gate --base main --tier exact,instructions,paired",
         "prove --protocol known --base main --seeds 1",
     ];
-    // `script` starts its arguments under the fault.
-    let check = |fault: &str, script: &str| {
-        for command in commands {
+    // `script` starts its arguments under the fault. In the sample, a fault meets two commands, and the next fault the others.
+    let mut check = |fault: &str, script: &str| {
+        commands.rotate_left(1);
+        for command in skip::thinned(commands, if fault == "none" { 1 } else { 2 }) {
             let output = at
                 .command("sh")
                 .args(["-c", script, "sh", "target/better"])

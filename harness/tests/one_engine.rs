@@ -111,7 +111,7 @@ fn stories(printed: &str) -> Vec<Vec<&str>> {
 }
 
 fn both_tell_the_same_story_and_write_the_same_file() {
-    for (bug, series, seeds) in FOUND {
+    for (bug, series, seeds) in skip::thinned(FOUND, 2) {
         let at = Folder::with_bug(&format!("{bug:?}"));
         let tested = at.test(series, seeds, 101);
         let files = at.schedules();

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
+use std::sync::LazyLock;
 
 use serde_json::Value;
 
@@ -38,11 +39,19 @@ impl Workspace {
         self.path().join("baselines").join(fingerprint).join("costs.json")
     }
 
-    /// Runs a brief calibration, and writes the costs to their default path.
-    fn calibrate(&self, protocols: &str) -> Value {
-        let costs = self.costs();
-        let path = costs.to_str().unwrap();
-        self.json(&format!("calibrate --brief --output {path} --protocol {protocols} --format json"))
+    /// Writes a brief calibration of raft-rs and openraft to its default path, and returns its report. All tests share one.
+    fn calibrate(&self) -> Value {
+        static MEASURED: LazyLock<(Value, Vec<u8>)> = LazyLock::new(|| {
+            let place = Workspace::new();
+            let path = place.costs();
+            let flags = "--brief --protocol raft-rs,openraft --format json";
+            let report = place.json(&format!("calibrate {flags} --output {}", path.display()));
+            (report, std::fs::read(path).unwrap())
+        });
+        let (report, file) = &*MEASURED;
+        std::fs::create_dir_all(self.costs().parent().unwrap()).unwrap();
+        std::fs::write(self.costs(), file).unwrap();
+        report.clone()
     }
 }
 
@@ -70,7 +79,7 @@ fn costs_are_calibrated_used_and_validated_against_real_time() {
         assert!(error.contains("run `cargo consensus-bench calibrate`"), "{arguments}: {error}");
     }
 
-    let report = place.calibrate("raft-rs,openraft");
+    let report = place.calibrate();
     let costs = &report["calibration"]["protocols"][0];
     assert_eq!(costs["protocol"], "raft-rs");
     assert!(
@@ -176,7 +185,7 @@ fn check_cost_per_commit(place: &Workspace, cells: &Value) {
 #[test]
 fn corrupt_newer_or_foreign_cost_files_are_refused() {
     let place = Workspace::new();
-    place.calibrate("raft-rs");
+    place.calibrate();
     let path = place.costs();
     let good = std::fs::read_to_string(&path).unwrap();
     let later = good.replacen("\"schema_version\": 4", "\"schema_version\": 7", 1);
@@ -213,14 +222,14 @@ fn corrupt_newer_or_foreign_cost_files_are_refused() {
 #[test]
 fn calibrate_replaces_truncated_files_but_not_foreign_ones() {
     let place = Workspace::new();
-    place.calibrate("raft-rs,abd");
+    place.calibrate();
     let path = place.costs();
     let good = std::fs::read_to_string(&path).unwrap();
     let calibrate = |path: &Path| {
         place.run(&format!("calibrate --brief --protocol dynamo --format json --output {}", path.display()))
     };
     // The file is truncated inside the second protocol, so the first one is kept.
-    let cut = good.find("\"abd\"").unwrap() + 30;
+    let cut = good.find("\"openraft\"").unwrap() + 30;
     std::fs::write(&path, &good[..cut]).unwrap();
     let output = calibrate(&path);
     let (code, error) = first_note(&output);

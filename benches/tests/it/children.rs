@@ -182,16 +182,21 @@ fn wait_until(complaint: &str, mut is_done: impl FnMut() -> bool) {
 #[test]
 fn every_child_that_exits_hangs_or_floods_is_reported_with_the_cause_and_none_outlives_us() {
     skip::unless!(has_python());
-    let start = |trouble: Trouble| {
-        STAGES.map(|(stage, arguments)| {
+    let troubles = [Trouble::Hangs, Trouble::Exits, Trouble::Floods, Trouble::Outlives];
+    let cases = troubles.into_iter().flat_map(|trouble| STAGES.map(|stage| (trouble, stage)));
+    // The sample has every stage and every trouble.
+    let cases: Vec<_> = skip::thinned(cases, 3).collect();
+    let start = |trouble: Trouble| -> Vec<_> {
+        let start_one = |&(_, (stage, arguments)): &(Trouble, (&str, &str))| {
             let case = Case::start(stage, arguments, trouble);
             let row = format!("{stage}, {trouble:?}: {arguments}");
             (row.clone(), std::thread::Builder::new().name(row).spawn(|| case.check()).unwrap())
-        })
+        };
+        cases.iter().filter(|case| case.0 == trouble).map(start_one).collect()
     };
     // Limits grow with the load at a command's start, so the children that hang start first, one at a time. Their limits
     // run out while the other rows run.
-    let mut checks = Vec::from(start(Trouble::Hangs));
+    let mut checks = start(Trouble::Hangs);
     std::thread::scope(|scope| {
         let others = [Trouble::Exits, Trouble::Floods, Trouble::Outlives];
         let others = others.map(|trouble| scope.spawn(move || start(trouble)));

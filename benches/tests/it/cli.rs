@@ -113,7 +113,6 @@ fn bad_input_gets_one_line_and_its_exit_code() {
             "no scenario `stres`; did you mean `stress`? `cargo consensus-bench list`",
         ),
         ("run --preset slow", 2, "no preset `slow`; available: quick, full"),
-        ("run --preset slow", 2, "no preset `slow`; available: quick, full"),
         ("run --baseline old", 5, "no baseline `old`"),
         ("run --save-baseline a/b", 2, "`a/b` is not a valid baseline name"),
         ("run --file missing.toml", 2, "missing.toml: No such file"),
@@ -419,7 +418,8 @@ fn every_network_and_storage_runs() {
     };
     // The runs mostly wait, so they can run in parallel.
     std::thread::scope(|scope| {
-        for arguments in ["--network tcp", "--storage wal", "--network tcp --storage wal --delay 5ms"] {
+        let flags = ["--network tcp --storage wal --delay 5ms", "--network tcp", "--storage wal"];
+        for arguments in skip::thinned(flags, 3) {
             let check = &check;
             scope.spawn(move || check(arguments));
         }

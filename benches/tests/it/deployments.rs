@@ -67,8 +67,9 @@ fn a_follower_may_take_long_to_catch_up_through_a_slow_card() {
 
 #[test]
 fn a_failure_behind_a_full_link_names_a_remedy_that_works() {
-    let measure = "kind = 'exact', recovery = false, replicas = [3], clients = [1, 64], commits = 640, topologies = ['t.toml']";
-    let scenario = format!("[[scenario]]\nname = 's'\npayload_bytes = 4096\nmeasure = {{ {measure} }}\n");
+    let measure = "kind = 'exact', recovery = false, replicas = [3], clients = [1, 8], warm_up_commits = 16, commits = 80, \
+                   topologies = ['t.toml']";
+    let scenario = format!("[[scenario]]\nname = 's'\npayload_bytes = 32768\nmeasure = {{ {measure} }}\n");
     let place = Place::with("s.toml", scenario.clone());
     let topology = "name = 't'\nregions = ['a']\none_way_ms = [[0.25]]\nbandwidth_bytes_per_s = 1.25e5";
     std::fs::write(place.path().join("t.toml"), topology).unwrap();
@@ -77,10 +78,10 @@ fn a_failure_behind_a_full_link_names_a_remedy_that_works() {
 
     let timing = "timing = { heartbeat_ms = 1000, election_min_ms = 10000, election_max_ms = 20000 }";
     std::fs::write(place.path().join("s.toml"), scenario + timing).unwrap();
-    // With 64 clients a request takes two seconds, which the default time-out must allow.
+    // With 8 clients a request takes two seconds, which the default time-out must allow.
     for (_, cell) in cells(&place, "raft-rs") {
         let per_s = value(&cell, "throughput_per_s");
-        assert!((0.9..=1.0).contains(&(per_s * 4096.0 / 1.25e5)), "{per_s}/s");
+        assert!((0.9..=1.0).contains(&(per_s * 32768.0 / 1.25e5)), "{per_s}/s");
     }
 }
 

@@ -47,6 +47,14 @@ pub static RESULTS: LazyLock<Vec<ScenarioResult>> = LazyLock::new(|| {
     })
 });
 
+/// The file of [`counts_of_cost`] with raft-rs alone. A runner that gives each test a process counts this again for each.
+pub static COST_OF_RAFT: LazyLock<String> = LazyLock::new(|| {
+    let scenario = Scenarios::of_profile("quick").unwrap().take(FOR_ALL).unwrap();
+    let one = consensus_bench_suite::suite().select(&[ONE.to_string()]).unwrap();
+    let jobs = jobs_of(&one, &[scenario], Limits::default()).unwrap();
+    ExactValues::of([&jobs[0].run_sleeping(Path::new("unused"), &Progress::default())]).to_text().unwrap()
+});
+
 /// Returns the file that `baseline exact` writes under a policy that counts only the scenario `cost`.
 pub fn counts_of_cost() -> String {
     ExactValues::of(RESULTS.iter().filter(|result| result.scenario.name == FOR_ALL)).to_text().unwrap()

@@ -480,10 +480,11 @@ fn programs_are_measured_against_each_other() {
     let repository = Repository::new();
     repository.write(
         "ci/policy.toml",
-        "exact.scenarios = ['small_writes']\n[paired]\nblock_ms = 60\nscreen_pairs = 5\nconfirm_pairs = 10\ntolerance = 1.0\n",
+        "[paired]\nblock_ms = 60\nscreen_pairs = 5\nconfirm_pairs = 10\ntolerance = 1.0\n",
     );
     let program = env!("CARGO_BIN_EXE_consensus-bench");
-    let output = repository.run(&format!("compare {program} {program} --protocol raft-rs --format json"));
+    let output = repository
+        .run(&format!("compare {program} {program} --protocol raft-rs --scenario commit --format json"));
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let findings = report["tiers"][0]["findings"].as_array().unwrap();

@@ -116,8 +116,7 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
     std::fs::create_dir(place.path().join("ci")).unwrap();
     std::fs::write(place.path().join("ci/policy.toml"), policy).unwrap();
     edit(&place, ".gitignore", "/target", "/home");
-    // With cargo's variable set, the program would use the baselines of this repository.
-    let run = |arguments: &str| place.command(arguments).env_remove("CARGO_MANIFEST_DIR").output().unwrap();
+    let run = |arguments: &str| place.run(arguments);
     assert!(run(&format!("baseline exact --protocol {MANIFEST}")).status.success());
     ["init --quiet", "add .", "commit --quiet -m base"].into_iter().for_each(git);
     let gate = format!("gate --protocol {MANIFEST} --tier exact");
@@ -130,8 +129,8 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
     // Renewing the record does not excuse a regression.
     assert!(run(&format!("baseline exact --protocol {MANIFEST}")).status.success());
     git("commit --quiet --amend -am doubled");
-    for arguments in [format!("{gate} --base HEAD^"), format!("{gate} --base HEAD^ --counts-of-base")] {
-        let output = run(&arguments);
+    for flags in skip::thinned(["", "--counts-of-base"], 2) {
+        let output = run(&format!("{gate} --base HEAD^ {flags}"));
         let said = text(&output.stdout);
         assert_eq!(output.status.code(), Some(3), "{said}{}", text(&output.stderr));
         assert!(said.contains("Accepted/commit 2 → 4"), "{said}");

@@ -5,6 +5,8 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
+const POLICY: &str = "ci/policy.toml";
+
 pub struct Place(tempfile::TempDir);
 
 impl Place {
@@ -24,6 +26,16 @@ impl Place {
         place
     }
 
+    /// Creates a workspace with a policy of its own.
+    pub fn with_policy(policy: &str) -> Self {
+        let place = Place::with("Cargo.toml", "[workspace]\n");
+        for folder in ["baselines", "ci"] {
+            std::fs::create_dir(place.path().join(folder)).unwrap();
+        }
+        std::fs::write(place.path().join(POLICY), policy).unwrap();
+        place
+    }
+
     pub fn path(&self) -> &Path {
         self.0.path()
     }
@@ -39,6 +51,10 @@ impl Place {
             .args(arguments.split_whitespace())
             .current_dir(self.path())
             .env("CONSENSUS_BENCH_HOME", self.home());
+        if self.path().join(POLICY).exists() {
+            // With cargo's variable, the program would use the policy and the baselines of this repository.
+            command.env_remove("CARGO_MANIFEST_DIR");
+        }
         command
     }
 

@@ -16,8 +16,12 @@ fn value(row: &ScenarioResult, name: &str) -> f64 {
 #[test]
 fn members_change_in_both_clocks_or_are_unsupported() {
     let place = Place::new();
-    let all = rows(&place, "--scenario members,virtual_members --cycles 1 --protocol raft-rs,openraft,pbft");
-    assert_eq!(all.len(), 4, "pbft is refused");
+    let protocols: Vec<_> = skip::thinned(["raft-rs", "openraft"], 2).collect();
+    let all = rows(
+        &place,
+        &format!("--scenario members,virtual_members --cycles 1 --protocol {},pbft", protocols.join(",")),
+    );
+    assert_eq!(all.len(), 2 * protocols.len(), "pbft is refused");
     for row in all {
         assert_eq!(row.faults.len(), 7);
         assert!(row.faults.iter().all(|fault| fault.not_measured.is_none()), "{:?}", row.faults);

@@ -223,6 +223,7 @@ fn a_baseline_keeps_each_value_and_a_comparison_names_other_settings() {
         "{same}"
     );
 
+    let place = Place::with_policy("instructions.effect = 'ignore'\npaired.effect = 'ignore'");
     let idle = "run -q --protocol raft-rs --scenario idle";
     place.says(&format!("{idle} --save-baseline usual"));
     let other = place.says(&format!("{idle} --set heartbeat_ms=20 --baseline usual"));

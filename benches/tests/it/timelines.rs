@@ -291,7 +291,7 @@ fn no_correct_protocol_is_blamed() {
 
 #[test]
 fn the_order_of_events_in_a_file_changes_nothing() {
-    for seed in 100..118 {
+    for seed in skip::thinned(100..118, 3) {
         let mut drawn = Drawn::with_seed(seed);
         let mut events = drawn.events.clone();
         events.shuffle(&mut drawn.random);

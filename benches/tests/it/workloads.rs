@@ -83,7 +83,7 @@ fn an_own_scenario_with_reads_is_run_and_compared_in_each_mode() {
         "[[scenario]]\nname = 'mine'\nread_percent = 90\n[scenario.measure]\nkind = 'exact'\ntopologies = ['lan']\n\
          replicas = [3]\nclients = [1]\ncommits = 20\nrecovery = false",
     );
-    let policy = "scenarios.files = ['own.toml']\npaired.effect = 'ignore'\nrule = [\
+    let policy = "scenarios.files = ['own.toml']\npaired.effect = 'ignore'\ninstructions.effect = 'ignore'\nrule = [\
                   { scenario = 'mine/raft-rs:log', effect = 'ignore' }, { scenario = 'mine', metric = 'mesages*', tolerance = 0.5 }]";
     std::fs::write(place.path().join("policy.toml"), policy).unwrap();
     assert!(place.says("run --file own.toml --scenario mine/raft-rs").contains("raft-rs:lease"));

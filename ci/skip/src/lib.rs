@@ -1,4 +1,5 @@
-//! Lets a test say that it was skipped. Rust's test runner has no such outcome, and hides what a passing test prints.
+//! Lets a test skip cases of a sweep, or say that it was skipped. Rust's test runner has no such outcome, and hides what a
+//! passing test prints.
 
 use std::fmt::Display;
 use std::io::Write;
@@ -6,6 +7,8 @@ use std::process::Command;
 
 /// `.ci/run` sets this variable after it has installed the tools.
 const ALL_INSTALLED: &str = "CONSENSUS_BENCH_TOOLS_INSTALLED";
+/// `ci/nightly` sets this variable, to run every case of a sweep.
+const ALL_CASES: &str = "CONSENSUS_BENCH_ALL_CASES";
 
 /// Reports a test that is skipped for a reason that `ci/install` can't remove, such as missing privileges.
 pub fn unavailable(why: impl Display) {
@@ -44,6 +47,11 @@ pub fn has_python() -> bool {
 /// Returns whether strace is installed, like [`has`].
 pub fn has_strace() -> bool {
     has("strace -V", "strace")
+}
+
+/// Returns the first case of a sweep and every `step`th after it, or all cases in `ci/nightly`.
+pub fn thinned<T>(cases: impl IntoIterator<Item = T>, step: usize) -> impl Iterator<Item = T> {
+    cases.into_iter().step_by(if std::env::var_os(ALL_CASES).is_some() { 1 } else { step })
 }
 
 /// Returns whether a target with `harness = false` is to run its one test, which has this name. It obeys the standard runner's

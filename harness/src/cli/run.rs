@@ -118,11 +118,13 @@ impl Run {
             check_policy(&store())?;
         }
         let scenarios = self.scenarios()?;
-        let admission = admit(self.jobs(&suite, &suites, &scenarios)?)?;
+        let jobs = self.jobs(&suite, &suites, &scenarios)?;
+        // The admission simulates its jobs for seconds, so flags and baselines are checked before it.
+        let session = Session::start("run", self.session_options()?)?;
+        let admission = admit(jobs)?;
         let jobs: Vec<Job> = admission.admitted.iter().map(|(_, job)| job.clone()).collect();
         self.overrides.cluster.check(&jobs)?;
         check_costs(&jobs)?;
-        let options = self.session_options()?;
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose results: {error}");
         }
@@ -134,7 +136,7 @@ impl Run {
                 note!("live: http://{address}/metrics");
             }
         }
-        let session = Session::start("run", options)?.with_details(self.verbose).with_suite(whole);
+        let session = session.with_details(self.verbose).with_suite(whole);
         let knobs = self.double.as_deref().map(|knobs| if knobs.is_empty() { &Knob::ALL } else { knobs });
         let knobs = Knob::ALL.into_iter().filter(|knob| knobs.is_some_and(|knobs| knobs.contains(knob)));
         let mut session =

@@ -221,10 +221,10 @@ fn shipped_files_parse() {
 fn parsers_handle_every_invalid_value_in_every_number() {
     for parser in [policy(), topology(), imported()] {
         for file in &parser.files {
-            for (start, end) in numbers(file) {
-                for nonsense in NONSENSE {
-                    (parser.promise)(&[&file[..start], nonsense.as_bytes(), &file[end..]].concat());
-                }
+            let cases =
+                numbers(file).into_iter().flat_map(|place| NONSENSE.map(|nonsense| (place, nonsense)));
+            for ((start, end), nonsense) in skip::thinned(cases, 5) {
+                (parser.promise)(&[&file[..start], nonsense.as_bytes(), &file[end..]].concat());
             }
         }
     }

@@ -30,8 +30,7 @@ impl Repository {
         repository.write("Cargo.toml", "[workspace]\n");
         repository.write(".gitignore", "target\n");
         repository.write("ci/policy.toml", BRIEF_POLICY);
-        let counts = crate::exact::counts_of_cost();
-        repository.write("baselines/exact.json", &counts_of_one_row(&counts, "cost/raft-rs"));
+        repository.write("baselines/exact.json", &crate::exact::COST_OF_RAFT);
         for arguments in [
             &["init", "--quiet", "--initial-branch", "main"][..],
             &["config", "user.name", "a"],
