@@ -107,9 +107,15 @@ fn a_baseline_finds_a_new_pause_and_says_where_it_is() {
 #[test]
 fn flushes_in_sequence_are_counted_exactly() {
     let place = Place::with("s.toml", SCENARIOS);
-    for (protocol, flushes) in
-        [("reference --set flushes=4", 4.0), ("raft-rs", 1.0), ("omnipaxos", 2.0), ("plumtree", 0.0)]
-    {
+    for (protocol, flushes) in [
+        ("reference --set flushes=4", 4.0),
+        ("raft-rs", 1.0),
+        ("omnipaxos", 2.0),
+        ("plumtree", 0.0),
+        // These writes also wait for a timer.
+        ("raft-rs --set apply_delay_ms=5", 1.0),
+        ("omnipaxos --set batch_commands=8", 2.0),
+    ] {
         let found = run(&place, &format!("--scenario flushes --protocol {protocol}"));
         assert_eq!(value(&found, "flushes_in_sequence"), Some(flushes), "{protocol}");
     }

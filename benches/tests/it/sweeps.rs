@@ -212,6 +212,15 @@ fn a_bad_list_is_refused_before_anything_runs() {
 }
 
 #[test]
+fn a_sweep_does_not_say_that_there_is_no_advice_if_there_is() {
+    let file = "[[scenario]]\nname = 'lone'\nmeasure = { kind = 'exact', replicas = [3], clients = [1], recovery = false }";
+    let place = Place::with("lone.toml", file);
+    let ran = place.says("run --file lone.toml --protocol raft-rs --set linger_us=0,5000");
+    assert!(place.says("recommend").contains("set linger_us from 5000 to 0"));
+    assert!(!ran.contains("nothing to recommend"), "{ran}");
+}
+
+#[test]
 fn a_baseline_keeps_each_value_and_a_comparison_names_other_settings() {
     let place = place();
     assert!(

@@ -353,10 +353,40 @@ fn a_byzantine_protocol_is_measured_against_the_floor_of_its_own_leader() {
     let window = [("window_batches".to_string(), 1.0)].into();
     let suite =
         consensus_bench_suite::suite().select(&["pbft".into()]).unwrap().with_settings(&window).unwrap();
-    let load = r#"topologies = ["wan3"], replicas = [4], clients = [1], rates_per_s = [20]"#;
-    let Some(Waits::Path(path)) = waits_of(&suite, "pbft", load) else { panic!("no path") };
-    assert!(path.waits.iter().any(|wait| wait.what.starts_with("PrePrepare travels")), "{path:#?}");
-    assert!(path.cause.contains("Commit"), "{path:#?}");
+    for (topology, rate) in [("wan3", 20), ("lan", 3_000)] {
+        let load =
+            format!("topologies = ['{topology}'], replicas = [4], clients = [1], rates_per_s = [{rate}]");
+        let Some(Waits::Path(path)) = waits_of(&suite, "pbft", &load) else { panic!("no path") };
+        // The Commit that opens the window belongs to the batch before.
+        assert_eq!(message_names(&path), ["PrePrepare", "Prepare", "Commit"], "{path:#?}");
+        assert!(
+            path.cause.starts_with("replica 0 waits for ") && path.cause.ends_with("sends PrePrepare"),
+            "{path:#?}"
+        );
+    }
+}
+
+#[test]
+fn a_short_round_trip_is_not_blamed_for_a_long_detour() {
+    let window = [("window_requests".to_string(), 1.0)].into();
+    let suite =
+        consensus_bench_suite::suite().select(&["openraft".into()]).unwrap().with_settings(&window).unwrap();
+    let load = r#"topologies = ["wan3"], replicas = [4], clients = [1]"#;
+    let Some(Waits::Path(path)) = waits_of(&suite, "openraft", load) else { panic!("no path") };
+    assert!(path.cause.contains("replica 0 waits for AppendEntriesResponse"), "{path:#?}");
+}
+
+#[test]
+fn distant_leaders_that_take_turns_are_given_as_the_reason() {
+    let load = r#"topologies = ["wan3"], replicas = [4], clients = [1], rates_per_s = [50]"#;
+    let waits = waits_of(&consensus_bench_suite::suite(), "tendermint-mac", load);
+    assert!(matches!(&waits, Some(Waits::Unknown(why)) if why.contains("take turns")), "{waits:?}");
+}
+
+/// Returns the names of the messages between replicas.
+fn message_names(path: &CommitPath) -> Vec<&str> {
+    let messages = path.waits.iter().filter_map(|wait| wait.what.split_once(" travels from replica"));
+    messages.map(|(name, _)| name).filter(|name| *name != "the answer").collect()
 }
 
 #[test]
@@ -367,9 +397,7 @@ fn a_path_under_load_has_only_the_messages_of_its_own_command() {
         [("pbft", &["PrePrepare", "Prepare", "Commit"][..]), ("omnipaxos", &["AcceptDecide", "Accepted"])]
     {
         let Some(Waits::Path(path)) = waits_of(&suite, name, load) else { panic!("{name} has no path") };
-        let messages = path.waits.iter().filter_map(|wait| wait.what.split_once(" travels from replica"));
-        let names: Vec<_> = messages.map(|(name, _)| name).filter(|name| *name != "the answer").collect();
-        assert_eq!(names, expected, "{path:#?}");
+        assert_eq!(message_names(&path), expected, "{path:#?}");
         assert!(path.cause.contains("flush"), "{path:#?}");
     }
 }

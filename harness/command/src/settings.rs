@@ -66,7 +66,8 @@ fn parse_lists(settings: &[String]) -> Result<Vec<(String, Vec<f64>)>, Failure> 
         let (name, values) = parse_list(setting).ok_or_else(|| {
             let form = match setting.contains(',') {
                 true => "a list of numbers, as in NAME=1,8,64, each without a comma; repeat `--set` for each setting",
-                false => "NAME=VALUE with a number as the value, as in 65536, or 64KiB for bytes and 2ms for a time",
+                false => "NAME=VALUE with a number as the value, as in 65536; 64KiB, 2ms and `off` need a name that \
+                          ends in its unit or in `_flag`, as `cargo consensus-bench list` shows it",
             };
             Failure::usage(format!("`--set {setting}` is not {form}"))
         })?;

@@ -2,11 +2,15 @@
 
 use std::io::Write;
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
 pub use consensus_bench_common::interrupt::{is_overdue, receive, request, requested};
 
 /// The exit status that shells use after an interrupt.
 pub const EXIT_INTERRUPTED: u8 = 130;
+
+/// Signals within this time are one interrupt. `timeout` sends one to its child, and another to the child's group.
+const ONE_INTERRUPT: Duration = Duration::from_millis(500);
 
 /// The code with which a second signal ends the process.
 static EXIT_CODE: AtomicU8 = AtomicU8::new(EXIT_INTERRUPTED);
@@ -14,10 +18,15 @@ static EXIT_CODE: AtomicU8 = AtomicU8::new(EXIT_INTERRUPTED);
 /// Installs a handler for Ctrl-C, termination and hang-up, except for signals that were ignored when this process
 /// started. A second signal ends the process immediately.
 pub fn listen() -> Result<(), ctrlc::Error> {
-    dispositions::listen(|| {
+    let mut first: Option<Instant> = None;
+    dispositions::listen(move || {
+        if first.is_some_and(|first| first.elapsed() < ONE_INTERRUPT) {
+            return;
+        }
         if requested() {
             std::process::exit(i32::from(EXIT_CODE.load(Relaxed)));
         }
+        first = Some(Instant::now());
         request();
         // Ctrl-C also ends a program that reads standard error, and `eprintln!` would then panic.
         writeln!(
@@ -80,6 +89,21 @@ mod tests {
 
     /// The environment variable that is set when this test re-executes itself.
     const CHILD_VARIABLE: &str = "CONSENSUS_BENCH_TEST_HANG_UP";
+
+    #[test]
+    fn two_signals_at_once_are_one_interrupt() {
+        const NAME: &str = "interrupt::tests::two_signals_at_once_are_one_interrupt";
+        if std::env::var_os(CHILD_VARIABLE).is_some() {
+            listen().unwrap();
+            // The shell's own `kill` sends both without a pause.
+            let script = "kill -TERM $PPID; kill -HUP $PPID; sleep 0.2";
+            assert!(Command::new("sh").args(["-c", script]).status().unwrap().success());
+            return;
+        }
+        let mut again = Command::new(std::env::current_exe().unwrap());
+        let ended = again.args(["--exact", NAME]).env(CHILD_VARIABLE, "1").output().unwrap();
+        assert!(String::from_utf8_lossy(&ended.stdout).contains("1 passed"), "{ended:?}");
+    }
 
     #[test]
     fn what_was_ignored_at_the_start_stays_ignored() {

@@ -92,5 +92,5 @@ impl Timing {
 }
 
 pub(crate) fn to_ms(time: Duration) -> f64 {
-    time.as_secs_f64() * 1e3
+    time.as_nanos() as f64 / 1e6
 }

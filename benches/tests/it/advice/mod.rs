@@ -143,6 +143,16 @@ fn an_overload_is_named_first_and_its_leader_is_no_slow_follower() {
 }
 
 #[test]
+fn a_closed_loop_whose_requests_time_out_is_not_served() {
+    let text = "[[scenario]]\nname = 'far'\nmeasure = { kind = 'exact', topologies = ['wan3'], replicas = [3], \
+                clients = [64], commits = 300, recovery = false }";
+    let scenario = Scenarios::parse("test", text).unwrap().all.remove(0);
+    let one_by_one = [("max_inflight_messages", 1.0), ("max_size_per_msg_bytes", 0.0)];
+    let advice = advice_on(vec![run(&cases::job("raft-rs", &scenario, &one_by_one))]);
+    assert_eq!(advice.recommendations.first().map(|one| one.rule.as_str()), Some("load-not-served"));
+}
+
+#[test]
 fn advice_is_verified_in_the_topology_that_caused_it() {
     let result = run(&cases::window_in(&["lan", "wan3"]));
     let advice = advice_on(vec![result.clone()]);

@@ -23,7 +23,9 @@ struct Excess {
 /// Returns a path in the form that results store.
 pub(super) fn commit_path(cell: Cell, path: &Path, floor: &Floor) -> CommitPath {
     let legs = &path.legs[..];
-    let all = of_idling(legs).into_iter().chain(of_messages(path, floor)).chain(of_flushes(legs, floor));
+    let further = of_further_messages(legs, floor);
+    let distance = of_distance(path, floor, further.as_ref().map_or(0, |excess| excess.duration_ns));
+    let all = of_idling(legs).into_iter().chain(distance).chain(further).chain(of_flushes(legs, floor));
     let longest = all.max_by_key(|excess| excess.duration_ns);
     let waits = legs.iter().enumerate().map(|(index, leg)| Wait {
         duration_ns: leg.duration_ns,
@@ -74,31 +76,40 @@ fn of_idling(legs: &[Leg]) -> Vec<Excess> {
     excesses.collect()
 }
 
-/// Returns the time of messages that are too many or travel too far. The path does not show which of too many messages
-/// is needless, so all are named.
-fn of_messages(path: &Path, floor: &Floor) -> Option<Excess> {
-    let legs = &path.legs[..];
-    let travels = |leg: &Leg| leg.is_message() || matches!(leg.kind, LegKind::Request | LegKind::Answer);
-    let duration_ns = total_ns(legs, travels).saturating_sub(floor.links_ns);
+fn travels(leg: &Leg) -> bool {
+    leg.is_message() || matches!(leg.kind, LegKind::Request | LegKind::Answer)
+}
+
+/// Returns the time of messages that are too many. The path does not show which ones are needless, so all are named, and
+/// the shortest give the time.
+fn of_further_messages(legs: &[Leg], floor: &Floor) -> Option<Excess> {
     let messages = indices(legs, Leg::is_message);
-    if messages.len() > floor.delays {
-        let mut names: Vec<&str> = Vec::new();
-        for leg in legs {
-            if let LegKind::Message { name, .. } = &leg.kind
-                && !names.contains(&name.as_str())
-                && names.len() < MAX_NAMES
-            {
-                names.push(name);
-            }
+    let further = messages.len().checked_sub(floor.delays).filter(|&further| further > 0)?;
+    let mut times_ns: Vec<u64> = messages.iter().map(|&index| legs[index].duration_ns).collect();
+    times_ns.sort_unstable();
+    let above_floor_ns = total_ns(legs, travels).saturating_sub(floor.links_ns);
+    let mut names: Vec<&str> = Vec::new();
+    for leg in legs {
+        if let LegKind::Message { name, .. } = &leg.kind
+            && !names.contains(&name.as_str())
+            && names.len() < MAX_NAMES
+        {
+            names.push(name);
         }
-        let words = format!(
-            "the commit takes {} messages in sequence ({}), and the floor {}",
-            messages.len(),
-            names.join(", "),
-            floor.delays
-        );
-        return Some(Excess { duration_ns, words, legs: messages });
     }
+    let words = format!(
+        "the commit takes {} messages in sequence ({}), and the floor {}",
+        messages.len(),
+        names.join(", "),
+        floor.delays
+    );
+    Some(Excess { duration_ns: above_floor_ns.min(times_ns[..further].iter().sum()), words, legs: messages })
+}
+
+/// Returns the time of messages that travel too far, without the `further_ns` that their number explains.
+fn of_distance(path: &Path, floor: &Floor, further_ns: u64) -> Option<Excess> {
+    let legs = &path.legs[..];
+    let duration_ns = total_ns(legs, travels).saturating_sub(floor.links_ns + further_ns);
     let longest = indices(legs, travels).into_iter().max_by_key(|&index| legs[index].duration_ns)?;
     let words = match (&path.held_back, &legs[longest].kind) {
         (Some(reason), _) => format!("{reason}, so the commit goes through a more distant one"),

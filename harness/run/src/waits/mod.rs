@@ -67,8 +67,8 @@ fn slowest_path(job: &Job, plan: &ExactPlan, cells: &[ExactCell]) -> Result<Opti
     if let Some(Err(reason)) = candidates.first().filter(|_| candidates.iter().all(Result::is_err)) {
         return Err(reason.clone());
     }
-    let mut slow: Vec<_> =
-        candidates.into_iter().flatten().filter(|one| one.floor.is_exceeded_by(one.median_ns)).collect();
+    let (mut slow, others): (Vec<_>, Vec<_>) =
+        candidates.into_iter().flatten().partition(|one| one.floor.is_exceeded_by(one.median_ns));
     slow.sort_by(|a, b| {
         a.cell.replicas.cmp(&b.cell.replicas).then(b.over_floor().total_cmp(&a.over_floor()))
     });
@@ -77,14 +77,20 @@ fn slowest_path(job: &Job, plan: &ExactPlan, cells: &[ExactCell]) -> Result<Opti
             return Ok(Some(path));
         }
     }
-    match slow.first() {
-        Some(one) => Err(format!(
+    match (slow.first(), others.iter().find(|one| rotates && one.over_floor() > MAX_OVER_FLOOR)) {
+        (Some(one), _) => Err(format!(
             "it takes {:.1} times its floor ({}), but its messages mix with those of other commands; try \
              `clients = [1]` or a lower rate",
             one.over_floor(),
             Cell::of(one.cell)
         )),
-        None => Ok(None),
+        (None, Some(one)) => Err(format!(
+            "it takes {:.1} times the floor of its best placed leader ({}), but its leaders take turns, and the others \
+             are further away",
+            one.over_floor(),
+            Cell::of(one.cell)
+        )),
+        (None, None) => Ok(None),
     }
 }
 
@@ -130,13 +136,14 @@ impl<'a> Candidate<'a> {
     /// Returns the path of a typical request, or `None` if it is not clear.
     fn trace(&self, job: &Job, plan: &ExactPlan) -> Result<Option<CommitPath>, RunError> {
         let plan = self.shortened(plan);
-        let mut pattern = Pattern { delays: self.floor.delays, names: Vec::new() };
+        let mut pattern = Pattern { delays: self.floor.delays, names: Vec::new(), is_whole: false };
         if self.cell.clients != 1 {
             let brief = ExactPlan { warm_up_commits: 1, commits: 1, ..plan.clone() };
             let Some(lone) = self.typical_path(job, &brief, CellLoad::Clients(1), &pattern)? else {
                 return Ok(None);
             };
             pattern.names = lone.message_names();
+            pattern.is_whole = pattern.names.len() <= pattern.delays;
             pattern.names.drain(..pattern.names.len().saturating_sub(pattern.delays));
         }
         let cell = Cell::of(self.cell);

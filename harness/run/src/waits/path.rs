@@ -50,6 +50,8 @@ pub(super) struct Pattern {
     pub(super) delays: usize,
     /// The names of that many last messages of a lone commit, or none if the path is itself that of a lone commit.
     pub(super) names: Vec<String>,
+    /// Whether a lone commit has no other messages, so that any earlier ones belong to other commands.
+    pub(super) is_whole: bool,
 }
 
 /// Returns the path, or `None` if the steps don't show it. `history` has the steps between the request and its answer.
@@ -63,7 +65,7 @@ pub(super) fn follow(
     // Heartbeats count as carrying the command only if other messages can't have committed it.
     let path = [false, true].into_iter().find_map(|counts_heartbeats| {
         let knowledge = Knowledge::of(history, answer.id, pattern.delays, counts_heartbeats);
-        let legs = knowledge.path_to(last, answer, &pattern.names)?;
+        let legs = knowledge.path_to(last, answer, pattern)?;
         let is_whole =
             counts_heartbeats || legs.iter().filter(|leg| leg.is_message()).count() >= pattern.delays;
         is_whole.then(|| Path { held_back: knowledge.held_back(&legs, spec, answer.decided), legs })
@@ -161,7 +163,8 @@ impl<'a> Knowledge<'a> {
         }
     }
 
-    fn path_to(&self, last: usize, answer: &Answered, names: &[String]) -> Option<Vec<Leg>> {
+    fn path_to(&self, last: usize, answer: &Answered, pattern: &Pattern) -> Option<Vec<Leg>> {
+        let names = &pattern.names;
         let mut step = last;
         let mut legs =
             vec![leg(self.history[last].replica?, LegKind::Answer, answer.decided, answer.answered)];
@@ -173,7 +176,7 @@ impl<'a> Knowledge<'a> {
                 None if names.is_empty() => Expected::Anything,
                 None => Expected::Request,
             };
-            let Some((kind, earlier)) = self.leg_before(step, expected)? else {
+            let Some((kind, earlier)) = self.leg_before(step, expected, pattern.is_whole)? else {
                 legs.push(leg(replica?, LegKind::Request, answer.submitted, at));
                 legs.reverse();
                 return Some(legs);
@@ -186,7 +189,8 @@ impl<'a> Knowledge<'a> {
     /// Describes why a replica that is nearer to the leader than the path's follower could not answer by the time `decided`.
     fn held_back(&self, legs: &[Leg], spec: &SimulationSpec, decided: Time) -> Option<String> {
         let leader = legs.first()?.replica;
-        let follower = legs.iter().find(|leg| leg.is_message())?.replica;
+        let is_of_leader = |leg: &&Leg| matches!(leg.kind, LegKind::Message { from, .. } if from == leader);
+        let follower = legs.iter().filter(is_of_leader).max_by_key(|leg| leg.duration_ns)?.replica;
         let round_trip = |peer: ReplicaId| {
             spec.links[leader.index()][peer.index()].delay + spec.links[peer.index()][leader.index()].delay
         };
@@ -220,12 +224,18 @@ impl<'a> Knowledge<'a> {
 
     /// Returns what led to a step's round, with the earlier step at which that began. The inner `None` stands for the
     /// request itself.
-    fn leg_before(&self, step: usize, expected: Expected) -> Option<Option<(LegKind, usize)>> {
+    fn leg_before(
+        &self,
+        step: usize,
+        expected: Expected,
+        is_whole: bool,
+    ) -> Option<Option<(LegKind, usize)>> {
         let round = self.round_of(step);
         let inputs = round
             .iter()
             .filter_map(|&input| Some((self.is_expected(input, expected), self.chain_to(input)?, input)));
-        let best = inputs.max();
+        let has_all_messages = is_whole && expected == Expected::Request && self.was_asked_first(step);
+        let best = inputs.max().filter(|&(is_expected, ..)| is_expected || !has_all_messages);
         // A message that leaves as a flush ends was held for it, whatever else arrives at that instant.
         let is_send = matches!(self.history[step].step(), Some(Step::Sent(..)));
         if (is_send || !best.is_some_and(|(is_expected, ..)| is_expected))
@@ -250,6 +260,11 @@ impl<'a> Knowledge<'a> {
                 (Expected::Request, Some(Step::Requested(_))) | (Expected::Anything, _) => true,
                 _ => false,
             }
+    }
+
+    /// Returns whether a step's replica has learnt of the command from its client.
+    fn was_asked_first(&self, step: usize) -> bool {
+        self.first_news(step).is_some_and(|first| self.chain_to(first) == Some(0))
     }
 
     /// Returns the input from which a step's replica has first learnt of the command.

@@ -306,6 +306,7 @@ fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Paint
 }
 
 fn next_step_lines(material: &Material, paint: &Painter) -> Vec<String> {
+    const SEE_RECOMMEND: &str = "Try next: `cargo consensus-bench recommend` says what to change, and why";
     let is_open = |one: &&Recommendation| {
         (is_measured(one) || (one.status == Status::Untested && !is_swept(material, one)))
             && !is_own_setting(one)
@@ -328,11 +329,14 @@ fn next_step_lines(material: &Material, paint: &Painter) -> Vec<String> {
             "Try next: no reliable basis for advice in {}; `cargo consensus-bench recommend` says why",
             quantity::counted(advice.withheld.len(), "result")
         ),
+        Some((advice, None)) if advice.recommendations.iter().any(|one| one.status == Status::Untested) => {
+            SEE_RECOMMEND.into()
+        }
         Some((_, None)) if material.profiles.is_empty() => {
             "Try next: nothing to recommend; a plain `cargo bench` also takes profiles".into()
         }
         Some((_, None)) => "Try next: nothing to recommend".into(),
-        None => "Try next: `cargo consensus-bench recommend` says what to change, and why".into(),
+        None => SEE_RECOMMEND.into(),
     };
     let mut lines = wrap_paragraph(&with_own_command(text), 0);
     if let Some(line) = lines.first_mut() {

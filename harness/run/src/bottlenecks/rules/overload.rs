@@ -27,16 +27,20 @@ pub(super) fn load_not_served(facts: &Facts) -> Option<Finding> {
             "the load was not served: offer less, or raise the cluster's capacity",
         ),
     };
-    let reason = format!(
-        "the cluster answered {} of the {} requests that were offered per second, {consequence}",
-        count(load.served_per_s),
-        count(load.offered_per_s)
-    );
+    let answered = match load.offered_per_s {
+        Some(offered) => format!(
+            "{} of the {} requests that were offered per second",
+            count(load.served_share * offered),
+            count(offered)
+        ),
+        None => format!("{:.0} % of the requests within their time-out", 100.0 * load.served_share),
+    };
+    let reason = format!("the cluster answered {answered}, {consequence}");
     Some(
         Finding::new(LOAD_NOT_SERVED, Resource::System, Severity::High, reason)
-            .impact(1.0 - load.served_share())
+            .impact(1.0 - load.served_share)
             .confidence(Confidence::High)
-            .seen(facts, "served_over_offered", load.served_share(), Some(SERVED_SHARE), "1")
+            .seen(facts, "served_over_offered", load.served_share, Some(SERVED_SHARE), "1")
             .change(Change::Surroundings { action: action.into() }),
     )
 }

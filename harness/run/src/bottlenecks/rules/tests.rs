@@ -391,7 +391,7 @@ fn slow_replica_lags_more_than_its_peers_and_links_explain() {
     let mut leading = behind(1_500.0);
     leading.conduct.as_mut().unwrap().leader = Some(2);
     assert_eq!(rules_hit(&leading), [""; 0], "the leader is no slow follower");
-    let load = UnservedLoad { offered_per_s: 1e5, served_per_s: 64_000.0, is_intended: false };
+    let load = UnservedLoad { offered_per_s: Some(1e5), served_share: 0.64, is_intended: false };
     assert_eq!(rules_hit(&Facts { unserved: Some(load), ..behind(1_500.0) }), [LOAD_NOT_SERVED]);
     let ramp = UnservedLoad { is_intended: true, ..load };
     assert_eq!(rules_hit(&Facts { unserved: Some(ramp), ..behind(1_500.0) }), [""; 0]);
