@@ -1,12 +1,13 @@
 //! Finds the functions at the addresses that callgrind has counted, in a program's debug information.
 
 use std::collections::HashMap;
+use std::fs::File;
 use std::path::Path;
 
 use addr2line::Context;
 use gimli::{Dwarf, EndianSlice, NativeEndian};
 use object::read::elf::ElfFile64;
-use object::{Endianness, Object, ObjectSection};
+use object::{Endianness, Object, ObjectSection, ReadCache};
 
 use crate::executed::Executed;
 
@@ -35,11 +36,11 @@ pub struct ProgramLines<'a> {
 
 /// Returns whether a program has the debug information that names its inlined functions.
 pub fn has_line_tables(program: &Path) -> bool {
-    let has_lines = |bytes: Vec<u8>| {
-        ElfFile64::<Endianness>::parse(&*bytes)
+    let has_lines = |file: File| {
+        ElfFile64::<Endianness, _>::parse(&ReadCache::new(file))
             .is_ok_and(|file| file.section_by_name(".debug_line").is_some())
     };
-    std::fs::read(program).is_ok_and(has_lines)
+    File::open(program).is_ok_and(has_lines)
 }
 
 impl<'a> ProgramLines<'a> {

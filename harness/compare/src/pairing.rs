@@ -60,8 +60,8 @@ pub struct Pairing {
     pub is_reached: bool,
     /// The benchmarks.
     pub benchmarks: Vec<Benchmark>,
-    /// Whether a confirmed loss ends the comparison. It does not if the user has named the benchmarks.
-    pub ends_at_loss: bool,
+    /// Whether the benchmarks are the policy's, as opposed to those that the user has named.
+    pub has_listed: bool,
 }
 
 /// The place of a protocol's replicas.
@@ -101,7 +101,7 @@ impl Pairing {
             read_modes: Vec::new(),
             is_same: false,
             benchmarks: Vec::new(),
-            ends_at_loss: false,
+            has_listed: false,
             sides,
         }
     }
@@ -140,7 +140,7 @@ impl Pairing {
             _ => self.host != Host::Servers,
         };
         let benchmarks = listed.iter().filter(suits).cloned().collect();
-        Pairing { benchmarks, ends_at_loss: !listed.is_empty() && !self.has_two_protocols(), ..self }
+        Pairing { benchmarks, has_listed: !listed.is_empty(), ..self }
     }
 
     /// Returns the name of a benchmark's row.
@@ -197,7 +197,18 @@ impl Pairing {
     pub(crate) fn has_instructions(&self, workload: &Workload, options: &CompareOptions<'_>) -> bool {
         let ruling =
             options.policy.ruling(Tier::Instructions, &self.row(workload.name()), TOTAL_INSTRUCTIONS.name());
-        self.host == Host::Library && self.head_here.is_none() && ruling.effect != VerdictEffect::Ignore
+        self.measures_workloads() && self.head_here.is_none() && ruling.effect != VerdictEffect::Ignore
+    }
+
+    /// Returns whether workloads get instructions and CPU time besides their counts. Those of a replica program would be only the
+    /// harness's. Between two protocols they take minutes, because all of them differ, so the user has to name them.
+    pub(crate) fn measures_workloads(&self) -> bool {
+        self.host == Host::Library && !(self.has_listed && self.has_two_protocols())
+    }
+
+    /// Returns whether a confirmed loss ends the comparison.
+    pub(crate) fn ends_at_loss(&self) -> bool {
+        self.has_listed && !self.has_two_protocols()
     }
 
     pub(crate) fn has_all_paths(&self) -> bool {
@@ -276,5 +287,30 @@ impl<'a> CompareOptions<'a> {
 
     pub(crate) fn judges(&self, tier: Tier) -> bool {
         self.only.is_none_or(|only| only == tier) && self.policy.runs(tier)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_workloads_of_two_protocols_are_only_counted_unless_they_are_named() {
+        let policy = Policy::shipped().unwrap();
+        let options = CompareOptions::new(&policy);
+        let listed = policy.listed_benchmarks().unwrap();
+        let workload = Workload::Path(&PATHS[0]);
+        let is_measured = |head: &str, listed: &[Benchmark]| {
+            let side =
+                |name: &str| SideSetup { program: "p".into(), protocol: name.into(), settings: [].into() };
+            let pairing = Pairing::new(["a", head].map(side)).with_listed(listed);
+            [
+                pairing.has_instructions(&workload, &options),
+                pairing.workload_cpu(&workload, &options).is_some(),
+            ]
+        };
+        assert_eq!(is_measured("b", &listed), [false; 2]);
+        assert_eq!(is_measured("b", &[]), [true; 2]);
+        assert_eq!(is_measured("a", &listed), [true; 2]);
     }
 }

@@ -4,13 +4,14 @@
 mod name;
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::fs::File;
+use std::io::{self, BufReader, ErrorKind};
 use std::path::Path;
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::error::Category;
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use crate::escape::printable;
 use crate::results::{RunResults, SCHEMA_VERSION};
@@ -25,6 +26,13 @@ pub use name::file_name;
 /// Returns the 128-bit XXH3 digest, as `xxh128sum` prints it.
 pub fn digest(bytes: &[u8]) -> String {
     format!("{:032x}", xxh3_128(bytes))
+}
+
+/// Returns the [`digest`] of a file, without holding all of it in memory.
+pub fn digest_of_file(path: &Path) -> io::Result<String> {
+    let mut hasher = Xxh3::new();
+    io::copy(&mut BufReader::with_capacity(1 << 17, File::open(path)?), &mut hasher)?;
+    Ok(format!("{:032x}", hasher.digest128()))
 }
 
 /// Writes results as JSON, atomically.

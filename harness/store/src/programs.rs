@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::baselines::file_name;
-use super::strip::{Symbols, stripped};
+use super::strip::{Stripped, Symbols};
 use super::{BaselineEntry, BaselineLocation, Store};
-use consensus_bench_data::files::{self, Document, FileError, write_atomically};
+use consensus_bench_data::files::{Document, FileError, digest_of_file, write_atomically};
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_data::text::parse_age;
 use consensus_bench_owned::{Proof, Temporary, remove, remove_leftovers};
@@ -229,7 +229,8 @@ impl Store {
         // The copy of a killed command must not pass for one that stays.
         remove_leftovers(&folder);
         let aside = Temporary::name_in(&folder).map_err(io)?;
-        let (digest, size_bytes) = copy_without(program, aside.path(), |_| None)?;
+        let size_bytes = copy_program_file(program, aside.path(), |_| None)?;
+        let digest = digest_of_file(aside.path()).map_err(io)?;
         let path = self.program_path(&digest);
         let new_file = if path.exists() { None } else { Some(Temporary::at(&path).map_err(io)?) };
         if !path.metadata().is_ok_and(|there| there.len() == size_bytes) {
@@ -298,11 +299,11 @@ fn verify_digest(path: &Path, digest: &str) -> Result<(), ProgramError> {
     if modified().is_some_and(|time| checked.get(path) == Some(&time)) {
         return Ok(());
     }
-    let content = fs::read(path).map_err(|source| match source.kind() {
+    let found = digest_of_file(path).map_err(|source| match source.kind() {
         std::io::ErrorKind::NotFound => ProgramError::Gone { path: path.into() },
         _ => ProgramError::Io { path: path.into(), source },
     })?;
-    if files::digest(&content) != digest {
+    if found != digest {
         return Err(ProgramError::Changed { path: path.into() });
     }
     // An archive, such as the artifact of a CI run, loses the modes of its files.
@@ -314,35 +315,29 @@ fn verify_digest(path: &Path, digest: &str) -> Result<(), ProgramError> {
     Ok(())
 }
 
-/// Copies a program without its debug sections and symbols, or unchanged if it can't be stripped. Returns the copy's
-/// digest and size.
-pub fn write_stripped(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
-    copy_without(program, to, |whole| stripped(whole, Symbols::Removed))
+/// Copies a program without its debug sections and symbols, or unchanged if it can't be stripped. Returns the copy's size.
+pub fn write_stripped(program: &Path, to: &Path) -> Result<u64, ProgramError> {
+    copy_program_file(program, to, |file| Stripped::of(file, Symbols::Removed))
 }
 
 /// Copies a program like [`write_stripped`], but keeps the symbols.
-pub fn write_with_symbols(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
-    copy_without(program, to, |whole| stripped(whole, Symbols::Kept))
+pub fn write_with_symbols(program: &Path, to: &Path) -> Result<u64, ProgramError> {
+    copy_program_file(program, to, |file| Stripped::of(file, Symbols::Kept))
 }
 
 /// Copies what `strip` leaves of a program, or all of it if that returns `None`.
-fn copy_without(
+fn copy_program_file(
     program: &Path,
     to: &Path,
-    strip: impl Fn(&[u8]) -> Option<Vec<u8>>,
-) -> Result<(String, u64), ProgramError> {
-    let whole = fs::read(program).map_err(|source| ProgramError::Io { path: program.into(), source })?;
-    let less = strip(&whole);
-    let written = match &less {
-        Some(less) => fs::write(to, less),
+    strip: impl Fn(&File) -> Option<Stripped>,
+) -> Result<u64, ProgramError> {
+    let file = File::open(program).map_err(|source| ProgramError::Io { path: program.into(), source })?;
+    let written = match strip(&file) {
+        Some(stripped) => stripped.write(&file, to),
         // A copy shares its blocks with the program where the file system can.
-        None => fs::copy(program, to).map(drop),
+        None => fs::copy(program, to),
     };
-    written
-        .and_then(|()| fs::set_permissions(to, program.metadata()?.permissions()))
-        .map_err(|source| ProgramError::Io { path: to.into(), source })?;
-    let content = less.unwrap_or(whole);
-    Ok((files::digest(&content), content.len() as u64))
+    written.map_err(|source| ProgramError::Io { path: to.into(), source })
 }
 
 fn age_limit(variable: Option<String>) -> Result<Option<Duration>, ProgramError> {

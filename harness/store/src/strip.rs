@@ -1,10 +1,17 @@
 //! Removes the debug sections from programs. In an optimised build they make up nine tenths of the file.
 
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
 use object::elf::{FileHeader64, SHT_NOBITS, SHT_NULL, SectionHeader64};
 use object::read::elf::{FileHeader, ProgramHeader, SectionHeader};
-use object::{NativeEndian, pod};
+use object::{NativeEndian, ReadCache, pod};
 
 const ENDIAN: NativeEndian = NativeEndian;
+const ALIGNMENT: u64 = 8;
 
 /// The choice of keeping or removing the symbol table.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -14,45 +21,70 @@ pub(super) enum Symbols {
     Removed,
 }
 
-/// Returns the program without its debug sections, or `None` if there is nothing to remove or it is not 64-bit ELF.
+/// The layout of a program without its debug sections.
 ///
 /// A removed section leaves an empty header, so the other sections keep their indices and no symbol has to be
 /// rewritten.
-pub(super) fn stripped(program: &[u8], symbols: Symbols) -> Option<Vec<u8>> {
-    let mut file = *FileHeader64::<NativeEndian>::parse(program).ok()?;
-    let sections = file.sections(file.endian().ok()?, program).ok()?;
-    let is_removed = |section: &SectionHeader64<NativeEndian>| {
-        let name = sections.section_name(ENDIAN, section).unwrap_or_default();
-        let is_of_symbols = name == b".symtab" || name == b".strtab";
-        section.sh_addr(ENDIAN) == 0
-            && (name.starts_with(b".debug") || symbols == Symbols::Removed && is_of_symbols)
-    };
-    if !sections.iter().any(is_removed) {
-        return None;
-    }
-    let segments = file.program_headers(ENDIAN, program).ok()?.iter();
-    let loaded_end = segments.map(|one| one.p_offset(ENDIAN).saturating_add(one.p_filesz(ENDIAN))).max()?;
-    let mut left = program.get(..usize::try_from(loaded_end).ok()?)?.to_vec();
-    let mut append = |bytes: &[u8]| {
-        let offset = left.len().next_multiple_of(size_of::<u64>());
-        left.resize(offset, 0);
-        left.extend_from_slice(bytes);
-        offset as u64
-    };
-    let empty = *sections.iter().next()?;
-    let mut headers: Vec<_> =
-        sections.iter().map(|section| if is_removed(section) { empty } else { *section }).collect();
-    for section in &mut headers {
-        if section.sh_offset(ENDIAN) >= loaded_end
-            && ![SHT_NULL, SHT_NOBITS].contains(&section.sh_type(ENDIAN))
-        {
-            let offset = append(section.data(ENDIAN, program).ok()?);
-            section.sh_offset.set(ENDIAN, offset);
+pub(super) struct Stripped {
+    header: FileHeader64<NativeEndian>,
+    sections: Vec<SectionHeader64<NativeEndian>>,
+    /// The parts of the original that stay, each with its new offset.
+    parts: Vec<(Range<u64>, u64)>,
+}
+
+impl Stripped {
+    /// Reads a program's headers. Returns `None` if there is nothing to remove, or it is not a whole 64-bit ELF file.
+    pub(super) fn of(program: &File, symbols: Symbols) -> Option<Stripped> {
+        let length = program.metadata().ok()?.len();
+        let program = &ReadCache::new(program);
+        let mut header = *FileHeader64::<NativeEndian>::parse(program).ok()?;
+        let all = header.sections(header.endian().ok()?, program).ok()?;
+        let is_removed = |section: &SectionHeader64<NativeEndian>| {
+            let name = all.section_name(ENDIAN, section).unwrap_or_default();
+            let is_of_symbols = name == b".symtab" || name == b".strtab";
+            section.sh_addr(ENDIAN) == 0
+                && (name.starts_with(b".debug") || symbols == Symbols::Removed && is_of_symbols)
+        };
+        if !all.iter().any(is_removed) {
+            return None;
         }
+        let segments = header.program_headers(ENDIAN, program).ok()?.iter();
+        let loaded_end =
+            segments.map(|one| one.p_offset(ENDIAN).saturating_add(one.p_filesz(ENDIAN))).max()?;
+        let mut parts = Vec::new();
+        let mut end = 0_u64;
+        let mut append = |part: Range<u64>| {
+            let offset = end.next_multiple_of(ALIGNMENT);
+            end = offset + (part.end <= length).then_some(part.end - part.start)?;
+            parts.push((part, offset));
+            Some(offset)
+        };
+        append(0..loaded_end)?;
+        let empty = *all.iter().next()?;
+        let mut sections: Vec<_> = all.iter().map(|one| if is_removed(one) { empty } else { *one }).collect();
+        for section in &mut sections {
+            let start = section.sh_offset(ENDIAN);
+            if start >= loaded_end && ![SHT_NULL, SHT_NOBITS].contains(&section.sh_type(ENDIAN)) {
+                section.sh_offset.set(ENDIAN, append(start..start.checked_add(section.sh_size(ENDIAN))?)?);
+            }
+        }
+        header.e_shoff.set(ENDIAN, end.next_multiple_of(ALIGNMENT));
+        Some(Stripped { header, sections, parts })
     }
-    file.e_shoff.set(ENDIAN, append(pod::bytes_of_slice(&headers)));
-    left.get_mut(..size_of_val(&file))?.copy_from_slice(pod::bytes_of(&file));
-    Some(left)
+
+    /// Writes the stripped program, and returns its size. The kernel copies its parts.
+    pub(super) fn write(&self, mut program: &File, to: &Path) -> io::Result<u64> {
+        let mut copy = File::create(to)?;
+        for (part, offset) in &self.parts {
+            program.seek(SeekFrom::Start(part.start))?;
+            copy.seek(SeekFrom::Start(*offset))?;
+            io::copy(&mut program.take(part.end - part.start), &mut copy)?;
+        }
+        copy.write_all_at(pod::bytes_of_slice(&self.sections), self.header.e_shoff(ENDIAN))?;
+        copy.write_all_at(pod::bytes_of(&self.header), 0)?;
+        copy.set_permissions(program.metadata()?.permissions())?;
+        Ok(copy.metadata()?.len())
+    }
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -60,6 +92,17 @@ mod tests {
     use object::{Object, ObjectSection, ObjectSymbol};
 
     use super::*;
+
+    fn stripped(program: &[u8], symbols: Symbols) -> Option<Vec<u8>> {
+        let folder = tempfile::tempdir().unwrap();
+        let [from, to] = ["from", "to"].map(|name| folder.path().join(name));
+        std::fs::write(&from, program).unwrap();
+        let file = File::open(from).unwrap();
+        let size = Stripped::of(&file, symbols)?.write(&file, &to).unwrap();
+        let less = std::fs::read(to).unwrap();
+        assert_eq!(less.len() as u64, size);
+        Some(less)
+    }
 
     #[test]
     fn this_program_is_smaller_without_its_debug_sections_and_still_runs() {
@@ -92,5 +135,6 @@ mod tests {
         let listed = std::process::Command::new(&copy).args(["--list", "strip::"]).output().unwrap();
         assert!(String::from_utf8_lossy(&listed.stdout).contains("still_runs: test"));
         assert_eq!(stripped(b"#!/bin/sh", Symbols::Kept), None);
+        assert_eq!(stripped(&whole[..whole.len() / 2], Symbols::Kept), None);
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
 
-use consensus_bench_data::files::{digest, write_atomically};
+use consensus_bench_data::files::{digest, digest_of_file, write_atomically};
 use consensus_bench_data::machine;
 use consensus_bench_owned::{Proof, create_lasting_folder, has_record, remove};
 use consensus_bench_process::child::{QUICK, needed_to_start, output_of};
@@ -53,7 +53,7 @@ fn identity_of(program: &Path) -> Option<String> {
     let libraries =
         listed.lines().filter_map(|line| line.rsplit_once(" (")?.0.rsplit("=>").next()).map(str::trim);
     let files = libraries.map(Path::new).filter(|path| path.is_absolute()).chain([program]);
-    files.map(|file| Some(digest(&fs::read(file).ok()?))).collect()
+    files.map(|file| digest_of_file(file).ok()).collect()
 }
 
 fn remove_oldest(folder: &Path) {

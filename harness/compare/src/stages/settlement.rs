@@ -37,7 +37,7 @@ pub(super) fn standing_losses(
     let counted = earlier.chain(&found.counts.findings).chain(&found.instructions.findings);
     counted
         .filter(|one| {
-            pairing.ends_at_loss && one.is_blocking_loss() && !is_outweighed(one, &found.timings.findings)
+            pairing.ends_at_loss() && one.is_blocking_loss() && !is_outweighed(one, &found.timings.findings)
         })
         .cloned()
         .collect()

@@ -89,8 +89,7 @@ impl Pairing {
         Some(Timing { spec: PairedComparison { name: row, ..spec }, blanks: vec![blank] })
     }
 
-    /// Returns the rules for a workload's CPU time, or `None` if it is not judged. That of a replica program would be
-    /// only the harness's.
+    /// Returns the rules for a workload's CPU time, or `None` if it is not judged.
     pub(crate) fn workload_cpu(
         &self,
         workload: &Workload,
@@ -98,7 +97,7 @@ impl Pairing {
     ) -> Option<(BlockQuantity, Finding)> {
         let cpu = BlockQuantity::WORKLOAD_CPU;
         ruled(&self.row(workload.name()), cpu, cpu.metric.name(), options)
-            .filter(|_| self.host == Host::Library)
+            .filter(|_| self.measures_workloads())
     }
 
     /// Adds the finding on the sequential flushes of `with_log`, unless a side has no count of them.

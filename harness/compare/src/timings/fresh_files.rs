@@ -74,7 +74,7 @@ impl Copies {
             // All names are equally long, because even the length of a path can change the memory layout.
             let path = folder.path().join(format!("{index:03}"));
             match write_with_symbols(program, &path) {
-                Ok((_, size)) => bytes += size,
+                Ok(size) => bytes += size,
                 Err(ProgramError::Io { path, source }) if path != program => return Err(source),
                 // A program that can't be read is started as it is, and so fails as a side.
                 Err(_) => continue,

@@ -106,6 +106,10 @@ impl Report {
     /// Returns everything that the policy holds against the change, the gravest first.
     pub fn objections(&self) -> Vec<Objection> {
         let mut all = Objection::of_tiers(&self.tiers);
+        // One cost in which two protocols differ does not tell which is faster.
+        if self.scope == Scope::Protocols && all.contains(&Objection::Interrupted) {
+            all.retain(|objection| *objection != Objection::Loss);
+        }
         if self.scope == Scope::Proof {
             all.retain(|objection| *objection != Objection::Inconclusive);
             all.extend(self.possible_loss().map(|_| Objection::Inconclusive));

@@ -48,13 +48,16 @@ pub fn headline(report: &Report) -> Headline {
     Headline { line: sanitize(&line), mark }
 }
 
-/// Returns the line on two protocols, or `None` if their comparison has not ended.
+/// Returns the line on two protocols, or `None` if the usual line on a missing verdict suits them.
 fn answer_on_protocols(all: &[Value<'_>], report: &Report) -> Option<String> {
     let bugs = reasons_against(all, |value| {
         value.is_blocking() && matches!(value.finding.fact, Fact::Violation(_) | Fact::Failure)
     });
     match report.decision().word {
         _ if !bugs.is_empty() => Some(joined(bugs)),
+        _ if report.has(Objection::Interrupted) => {
+            Some(format!("No verdict: {}", lack_of_verdict(all, report, Some(Objection::Interrupted))))
+        }
         Word::NoVerdict => None,
         _ => rivals::answer(report),
     }

@@ -241,6 +241,17 @@ fn two_protocols_get_both_values_and_their_ratio() {
 }
 
 #[test]
+fn an_interrupted_comparison_of_two_protocols_has_no_answer() {
+    let findings = [
+        finding("with_log/openraft", metric::CPU_NS_PER_COMMIT, 0.5),
+        Finding::omitted("commit/openraft", Omission::Interrupted, "interrupted"),
+    ];
+    let report = Report { scope: Scope::Protocols, ..report(findings) };
+    assert_eq!(headline(&report).line, "No verdict: the comparison was interrupted");
+    assert_eq!(report.decision().exit_code, 130);
+}
+
+#[test]
 fn no_view_of_two_protocols_has_the_words_of_a_change() {
     let findings = [
         finding("commit/openraft", metric::THROUGHPUT_PER_S, -0.325),

@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 
 pub use comparison::{ComparedNumber, ComparisonKind, NumberVerdict, ReceiptComparison, Value};
 pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
-pub(crate) use consensus_bench_data::files::digest;
 pub use verdicts::Tally;
 
 use consensus_bench_data::results::{
@@ -49,7 +48,7 @@ pub struct Receipt {
     pub manifest: Manifest,
     /// The Git object id of the commit's `Cargo.lock`, or `None` if the working tree was modified or is not in Git.
     pub lock_file: Option<String>,
-    /// The [`digest`] of the program, or `None` if it has been rebuilt since the run.
+    /// The [digest](consensus_bench_data::files::digest) of the program, or `None` if it has been rebuilt since the run.
     pub program: Option<String>,
     /// A row for each protocol and scenario.
     pub rows: Vec<ReceiptRow>,

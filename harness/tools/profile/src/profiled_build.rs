@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use consensus_bench_data::files::{Document, FileError, digest};
+use consensus_bench_data::files::{Document, FileError, digest_of_file};
 use consensus_bench_process::caller::is_unit_of_cargo;
 use serde::{Deserialize, Serialize};
 
@@ -15,12 +15,13 @@ const DOCUMENT: Document = Document { what: "build of a profile", version: 1 };
 /// The most folders by which cargo puts a bench target below the programs of its profile.
 const MAX_DEPTH: usize = 4;
 
-static OWN_DIGEST: LazyLock<Option<String>> = LazyLock::new(|| digest_of(&std::env::current_exe().ok()?));
+static OWN_DIGEST: LazyLock<Option<String>> =
+    LazyLock::new(|| digest_of_file(&std::env::current_exe().ok()?).ok());
 static DIGESTS_BESIDE: LazyLock<Vec<String>> = LazyLock::new(|| {
     std::env::current_exe()
         .iter()
         .flat_map(|own| programs_above(own))
-        .filter_map(|path| digest_of(&path))
+        .filter_map(|path| digest_of_file(&path).ok())
         .collect()
 });
 
@@ -74,10 +75,6 @@ impl ProfiledBuild {
     pub fn is_running(&self) -> bool {
         self.programs.include_this()
     }
-}
-
-fn digest_of(program: &Path) -> Option<String> {
-    Some(digest(&std::fs::read(program).ok()?))
 }
 
 /// Returns the nearest programs above the folder of a bench target. Cargo brings those of its package up to date before it runs

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::receipt::{Receipt, digest};
+use crate::receipt::Receipt;
 use clap::Args;
-use consensus_bench_data::files::file_name;
+use consensus_bench_data::files::{digest_of_file, file_name};
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::note;
@@ -41,8 +41,7 @@ impl WriteReceipt {
         }
         let mut receipt = Receipt::of(run);
         receipt.lock_file = run.manifest.commit.as_deref().and_then(lock_file_of);
-        receipt.program =
-            store.program_of_run(run).ok().and_then(|path| Some(digest(&std::fs::read(path).ok()?)));
+        receipt.program = store.program_of_run(run).ok().and_then(|path| digest_of_file(&path).ok());
         let folder = folder.or_else(|| store.folder_of(run));
         for (row, result) in receipt.rows.iter_mut().zip(&run.results) {
             row.histogram = histogram(result, folder.as_deref());
