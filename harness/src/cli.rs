@@ -104,8 +104,9 @@ enum Subcommands {
     ///
     /// Runs and baselines are measured again, interleaved, if their programs are still available. Two builds of
     /// this program, or two of its protocols, are measured interleaved and judged by the gate's policy: a
-    /// regression that blocks exits with 3. Where valgrind is installed, their instructions are counted too. If a run
-    /// or baseline has the name of a protocol, the run or baseline is used.
+    /// regression that blocks exits with 3. Where valgrind is installed, instructions are counted too. The workloads of
+    /// two protocols get instructions and CPU time only if `--scenario` names them. If a run or baseline has the name of a
+    /// protocol, the run or baseline is used.
     #[command(after_help = "Examples:\n  cargo consensus-bench compare main latest\n  \
                       cargo consensus-bench compare ./before ./after --protocol raft-rs\n  \
                       cargo consensus-bench compare raft-rs openraft")]

@@ -233,7 +233,7 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
     let without_schedules = &BRIEF_POLICY.replace("schedules = 2", "schedules = 0");
     repository.write("none.toml", without_schedules);
     let (code, reported) = gate("--tier safety --policy none.toml");
-    assert!(code == Some(5) && reported.contains("verdict: the tier safety had nothing"), "{reported}");
+    assert!(code == Some(5) && reported.contains("verdict: the tier safety judged nothing"), "{reported}");
     assert!(reported.contains("`schedules = 0`"), "{reported}");
     // If another tier judged something, the empty tier only gets a note, except with `--strict`.
     let (code, reported) = gate("--tier safety,exact --policy none.toml");
@@ -242,11 +242,11 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
         "{reported}"
     );
     let (code, reported) = gate("--strict --tier safety,exact --policy none.toml");
-    assert!(code == Some(5) && reported.contains("verdict: the tier safety had nothing"), "{reported}");
+    assert!(code == Some(5) && reported.contains("verdict: the tier safety judged nothing"), "{reported}");
 
     expect("", "--tier instructions", 5, "the policy ignores this whole tier");
     let rule = "[[rule]]\ntier = \"exact\"\nmetric = \"*\"\neffect = \"ignore\"\n";
-    expect(rule, "--tier exact", 5, "verdict: the tier exact had nothing");
+    expect(rule, "--tier exact", 5, "verdict: the tier exact judged nothing");
     expect(&rule.replace("ignore", "block"), "--tier exact", 0, "Passed");
     repository.write("other.toml", "[exact]\nscenarios = []\nseeded_scenarios = []\n");
     let (code, reported) = gate("--tier exact --policy other.toml");
@@ -271,7 +271,7 @@ fn missing_valgrind_is_a_note_unless_the_tier_is_required() {
         let arguments = format!("gate --protocol raft-rs --policy other.toml {arguments}");
         reported(&repository.command(&arguments).env("PATH", &programs).output().unwrap())
     };
-    let without_verdict = "No verdict: the tier instructions had nothing to judge by";
+    let without_verdict = "No verdict: the tier instructions judged nothing";
     for (arguments, code, begins) in [
         ("--strict --tier instructions", 5, without_verdict),
         ("--tier instructions", 5, without_verdict),

@@ -35,6 +35,11 @@ fn missing_or_changed_program_is_reported_and_numbers_remain() {
     };
     std::fs::write(program, &whole[..whole.len() - 1]).unwrap();
     compared(5, "its program has changed since it was saved");
+    let mut damaged = whole.clone();
+    damaged[whole.len() / 2] ^= 1;
+    std::fs::write(program, damaged).unwrap();
+    place.says("run -q --no-history --file s.toml --protocol raft-rs --save-baseline again");
+    assert!(std::fs::read(program).unwrap() == whole, "saving again repairs it");
     std::fs::remove_file(program).unwrap();
     compared(5, "its program was removed");
     let run = place.run("run --no-history --file s.toml --protocol raft-rs --baseline before");
@@ -82,6 +87,13 @@ fn timings_of_another_machine_without_their_program_do_not_pass_although_the_cou
         saved["manifest"]["machine"]["fingerprint"] = "000000000000".into();
     });
     assert!(code == Some(5) && said.contains("equal"), "{said}");
+}
+
+#[test]
+fn a_workload_without_its_program_passes_with_a_note_on_what_is_not_judged() {
+    let note = "judged only by their stored counts";
+    let (code, said) = against_changed("small_writes", |_| ());
+    assert!(code == Some(0) && said.replace("\n  ", " ").contains(note), "{said}");
 }
 
 #[test]

@@ -202,7 +202,7 @@ impl Pairing {
 
     /// Returns whether workloads get instructions and CPU time besides their counts. Those of a replica program would be only the
     /// harness's. Between two protocols they take minutes, because all of them differ, so the user has to name them.
-    pub(crate) fn measures_workloads(&self) -> bool {
+    pub fn measures_workloads(&self) -> bool {
         self.host == Host::Library && !(self.has_listed && self.has_two_protocols())
     }
 

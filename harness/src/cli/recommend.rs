@@ -32,9 +32,9 @@ const MAX_SEARCHED_RUNS: usize = 100;
 #[derive(Args)]
 pub(super) struct Recommend {
     /// A run's id, `latest`, a baseline, or a path; by default the newest run, with all targets of its
-    /// `cargo bench`
+    /// `cargo bench`, and the newest profiles and growing costs of earlier runs
     run: Option<String>,
-    /// Protocols to advise on, by name; by default all in the run
+    /// Protocols to advise on, by name; by default all
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     pub(super) protocol: Vec<String>,
     /// Tests the first N recommendations that are settings (by default 3) against the current settings

@@ -74,7 +74,7 @@ pub(super) struct Run {
     /// Compares the results with this baseline
     #[arg(long, value_name = "NAME", help_heading = help::BASELINES)]
     baseline: Option<String>,
-    /// Exits with 3 if anything is worse than in the baseline, and with 5 if nothing could be judged
+    /// Exits with 3 if anything is worse than in the baseline
     #[arg(long, requires = "baseline", help_heading = help::BASELINES)]
     fail_on_regression: bool,
     /// Serves live metrics at http://127.0.0.1:PORT/metrics, for Prometheus

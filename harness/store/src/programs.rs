@@ -221,7 +221,7 @@ impl Store {
         remove(&path, Proof::Known).map_err(|source| ProgramError::Io { path, source })
     }
 
-    /// Stores a program atomically.
+    /// Stores a program atomically, in place of a copy that is damaged.
     fn add_program(&self, program: &Path, commit: Option<String>) -> Result<ProgramCopy, ProgramError> {
         let folder = self.programs_folder();
         let io = |source| ProgramError::Io { path: folder.clone(), source };
@@ -233,9 +233,10 @@ impl Store {
         let digest = digest_of_file(aside.path()).map_err(io)?;
         let path = self.program_path(&digest);
         let new_file = if path.exists() { None } else { Some(Temporary::at(&path).map_err(io)?) };
-        if !path.metadata().is_ok_and(|there| there.len() == size_bytes) {
+        if verify_digest(&path, &digest).is_err() {
             File::open(aside.path()).and_then(|file| file.sync_all()).map_err(io)?;
-            fs::rename(aside.path(), &path).map_err(io)?;
+            fs::rename(aside.path(), &path)
+                .map_err(|source| ProgramError::Io { path: path.clone(), source })?;
         }
         File::open(&path).and_then(|file| file.set_modified(SystemTime::now())).ok();
         let program = KeptProgram { digest, size_bytes, commit, kept_unix_s: unix_s(SystemTime::now()) };

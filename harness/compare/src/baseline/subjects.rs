@@ -207,13 +207,15 @@ impl<'a> Subjects<'a> {
                 self.pairings.push(Pairing { benchmarks: vec![benchmark], ..pairing });
             }
             // The stored counts judge such a row, and a committed baseline or a run keeps no program for more.
-            Err(LostProgram { side, error }) if !judges_row && is_never_kept(&error) => {
-                self.notes.push(format!("The CPU time of {} is not compared: {side}: {error}.", row_of(row)));
-            }
-            Err(LostProgram { error, .. })
+            Err(LostProgram { side, error })
                 if !is_timed
                     && is_never_kept(&error)
-                    && rows[BASE].row.scenario.name == row.scenario.name => {}
+                    && rows[BASE].row.scenario.name == row.scenario.name =>
+            {
+                self.note_once(format!(
+                    "Workloads are judged only by their stored counts, without instructions or CPU time: {side}: {error}."
+                ));
+            }
             Err(error) => self.add_lost(&row_of(row), error),
         }
     }
@@ -324,7 +326,13 @@ impl<'a> Subjects<'a> {
             row.protocol,
             changes.join("; ")
         );
-        if !changes.is_empty() && !self.notes.contains(&note) {
+        if !changes.is_empty() {
+            self.note_once(note);
+        }
+    }
+
+    fn note_once(&mut self, note: String) {
+        if !self.notes.contains(&note) {
             self.notes.push(note);
         }
     }

@@ -116,8 +116,11 @@ impl Runs {
             ChildRequest::Warmed { runs: runs.iter().map(|run| (run.request(), run.seed)).collect() };
         let extensions: Vec<u32> = ask_within(callgrind, program, &request, SURVEY_TIMEOUT)?;
         for (run, extension) in runs.iter().zip(extensions) {
-            let counts = std::fs::read(file.with_extension(extension.to_string()))
-                .map_err(|error| failed(error.to_string()))?;
+            let counts = std::fs::read(file.with_extension(extension.to_string())).map_err(|error| {
+                failed(format!(
+                    "no counts were written ({error}); if it is a script, name its binary instead"
+                ))
+            })?;
             match self.remember(run, &counts) {
                 Some(()) => self.kept_for(run).iter().for_each(|kept| kept.keep(&run.description(), &counts)),
                 None if Executed::parse(&String::from_utf8_lossy(&counts), METERED_FUNCTION).is_none() => {

@@ -16,15 +16,15 @@ use super::finding::Finding;
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Tier {
-    /// Tier 0: safety under fault schedules.
+    /// Safety under fault schedules.
     Safety,
-    /// Tier 1: counts of virtual time.
+    /// Counts of virtual time.
     Exact,
-    /// Tier 1: instructions and allocations.
+    /// Instructions and allocations.
     Instructions,
-    /// Tier 2: CPU and wall-clock time.
+    /// CPU and wall-clock time.
     Paired,
-    /// Tier 3: thresholds.
+    /// Thresholds.
     Targets,
 }
 

@@ -140,7 +140,7 @@ fn lack_of_verdict(all: &[Value<'_>], report: &Report, objection: Option<Objecti
     match objection {
         Some(Objection::Interrupted) => "the comparison was interrupted".into(),
         Some(Objection::NoBaseline) if !tiers.is_empty() => {
-            format!("the {kind} {} had nothing to judge by", listed(&tiers))
+            format!("the {kind} {} judged nothing", listed(&tiers))
         }
         _ if !tiers.is_empty() => format!("the {kind} {} did not finish", listed(&tiers)),
         _ if rows.contains(&SOURCES_ROW) => "the changed sources gave the base's program".into(),

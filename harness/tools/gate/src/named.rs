@@ -8,7 +8,7 @@ use consensus_bench_compare::benchmark::{
 };
 use consensus_bench_compare::findings::Findings;
 use consensus_bench_compare::observer::Observer;
-use consensus_bench_compare::pairing::{CompareOptions, Pairing};
+use consensus_bench_compare::pairing::{CompareOptions, Host, Pairing};
 use consensus_bench_compare::shift::is_change;
 use consensus_bench_compare::sides::SideSetup;
 use consensus_bench_compare::stages::compare;
@@ -146,6 +146,11 @@ pub(crate) fn compare_protocols(
     let libraries =
         protocols.map(|one| format!("{} is {}", one.name, one.protocol.descriptor().implementation));
     findings.timings.notes.push(format!("{}.", libraries.join(", and ")));
+    if pairings.iter().any(|one| one.host == Host::Library && !one.measures_workloads()) {
+        let note =
+            "The workloads are only counted; `--scenario paths` compares their instructions and CPU time.";
+        findings.timings.notes.push(note.into());
+    }
     // The rows bear the head's name, whichever of the two protocols was typed.
     let names = choice.names.iter().map(|name| split_row(name).0.into()).collect();
     Ok(report_of(findings, Scope::Protocols, sides, &Choice { names, ..Choice::default() }, options))
