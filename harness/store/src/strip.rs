@@ -87,7 +87,8 @@ impl Stripped {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use object::{Object, ObjectSection, ObjectSymbol};
 
