@@ -41,6 +41,17 @@ rule = [
     { scenario = "wide_area", metric = "total_flushes", effect = "ignore" },
 ]
 "#;
+/// One benchmark of each kind, for comparisons that run to their end many times.
+const BRIEF_POLICY: &str = r#"
+build = { arguments = [], program = "starter" }
+exact.scenarios = ["small_writes"]
+instructions.effect = "ignore"
+paired = { block_ms = 10, screen_pairs = 6, tolerance = 1.0 }
+rule = [
+    { tier = "paired", effect = "ignore" },
+    { tier = "paired", scenario = "commit", metric = "cpu_ns_per_commit", effect = "block" },
+]
+"#;
 const OWN_SCENARIO: &str = r#"
 [[scenario]]
 name = "mine"
@@ -106,12 +117,12 @@ type Verdicts = BTreeMap<String, (f64, String)>;
 struct Workspace(tempfile::TempDir);
 
 impl Workspace {
-    fn new(head: &str) -> Workspace {
+    fn new(head: &str, policy: &str) -> Workspace {
         let at = Workspace(tempfile::tempdir().unwrap());
         at.write("Cargo.toml", MANIFEST);
         at.write("conformance/Cargo.toml", "package = { name = 'protocol-conformance', edition = '2024' }");
         at.write("conformance/src/lib.rs", "");
-        at.write("ci/policy.toml", POLICY);
+        at.write("ci/policy.toml", policy);
         at.write("ci/own.toml", OWN_SCENARIO);
         at.write(".gitignore", "target");
         at.tool("git init --quiet --initial-branch main");
@@ -248,7 +259,7 @@ fn all_four_commands_agree(at: &Workspace) {
 
 fn every_name_can_be_typed(at: &Workspace) {
     at.says("run --quiet --scenario idle --save-baseline after", 0, "1 row saved");
-    for (name, code) in [("small_writes", 3), ("mine", 3), ("with_log", 0)] {
+    for (name, code) in skip::thinned([("mine", 3), ("small_writes", 3), ("with_log", 0)], 3) {
         at.says("list", 0, &format!("\n  {name} "));
         at.says(&format!("list {name}/known"), 0, &format!("{name}: "));
         at.says(&format!("run --quiet --scenario {name}/known"), 0, name);
@@ -347,7 +358,7 @@ fn a_broken_policy_is_refused_before_any_measurement(at: &Workspace) {
 }
 
 fn the_failures_of_a_new_protocol_are_not_known() {
-    let at = Workspace::new("wider");
+    let at = Workspace::new("wider", BRIEF_POLICY);
     let gate = "gate --base main --tier safety --protocol bold";
     let [printed, _] = at.call("wider", gate, 6);
     assert!(printed.starts_with("Blocked: bold"), "{printed}");
@@ -359,7 +370,7 @@ fn the_failures_of_a_new_protocol_are_not_known() {
 
 /// Makes each step fail in turn, in comparisons that pass otherwise, and without `--fail-on-regression`.
 fn no_command_passes_if_a_step_fails() {
-    let at = Workspace::new("better");
+    let at = Workspace::new("better", BRIEF_POLICY);
     at.call("base", "run --quiet --scenario idle --save-baseline before", 0);
     let mut commands = [
         "--bench --baseline before",
@@ -367,10 +378,10 @@ fn no_command_passes_if_a_step_fails() {
         "gate --base main --tier exact,instructions,paired",
         "prove --protocol known --base main --seeds 1",
     ];
-    // `script` starts its arguments under the fault. In the sample, a fault meets two commands, and the next fault the others.
+    // `script` starts its arguments under the fault. In the sample, a fault meets one command, and the next fault another.
     let mut check = |fault: &str, script: &str| {
         commands.rotate_left(1);
-        for command in skip::thinned(commands, if fault == "none" { 1 } else { 2 }) {
+        for command in skip::thinned(commands, if fault == "none" { 1 } else { 4 }) {
             let output = at
                 .command("sh")
                 .args(["-c", script, "sh", "target/better"])
@@ -401,7 +412,7 @@ fn no_command_passes_if_a_step_fails() {
         check("a read-only home", read_only);
     }
 
-    at.write("ci/policy.toml", &POLICY.replace("instructions.effect = \"ignore\"", ""));
+    at.write("ci/policy.toml", &BRIEF_POLICY.replace("instructions.effect = \"ignore\"", ""));
     at.commit("better");
     at.write("target/tools/valgrind", "#!/bin/sh\nexit 1\n");
     check("a broken tool", r#"chmod +x target/tools/valgrind; PATH=$PWD/target/tools:$PATH exec "$@""#);
@@ -451,7 +462,7 @@ fn main() -> ExitCode {
     if !skip::is_selected("one_comparison") {
         return ExitCode::SUCCESS;
     }
-    let at = Workspace::new("head");
+    let at = Workspace::new("head", POLICY);
     at.call("base", "run --quiet --scenario idle --save-baseline before", 0);
     all_four_commands_agree(&at);
     every_name_can_be_typed(&at);

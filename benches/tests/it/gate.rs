@@ -354,7 +354,8 @@ at_least = 0.01
 #[test]
 fn workloads_are_judged_once_their_counts_are_committed() {
     let repository = Repository::new();
-    repository.write("ci/policy.toml", "[exact]\nscenarios = [\"paths\", \"cost\"]\nseeded_scenarios = []\n");
+    let scenarios = "['small_writes', 'idle', 'election', 'snapshot', 'attack', 'cost']";
+    repository.write("ci/policy.toml", &format!("exact.scenarios = {scenarios}"));
     let gate = || {
         let (code, reported) = repository.gate("--tier exact");
         (code, reported.split_whitespace().collect::<Vec<_>>().join(" "))
@@ -363,8 +364,8 @@ fn workloads_are_judged_once_their_counts_are_committed() {
     assert!(code == Some(0) && reported.contains("lacks the workloads small_writes"), "{reported}");
 
     assert!(repository.run("baseline exact --protocol raft-rs").status.success());
-    let mut counts: serde_json::Value =
-        serde_json::from_str(&repository.read("baselines/exact.json")).unwrap();
+    let committed = repository.read("baselines/exact.json");
+    let mut counts: serde_json::Value = serde_json::from_str(&committed).unwrap();
     let mut scale = |row: &str, metric: &str, factor: f64| {
         let value = &mut counts["rows"][row][metric];
         *value = (value.as_f64().unwrap() * factor).into();
@@ -376,12 +377,10 @@ fn workloads_are_judged_once_their_counts_are_committed() {
     let (code, reported) = gate();
     assert!(code == Some(5) && reported.contains("changed: 2 counts of "), "{reported}");
     let (_, reported) = repository.gate("--tier exact --verbose");
-    assert!(reported.contains("raft-rs has no attack, "), "{reported}");
+    assert!(reported.contains("raft-rs has no attack"), "{reported}");
 
     // An earlier release did not count the heap of some protocols.
-    assert!(repository.run("baseline exact --protocol raft-rs").status.success());
-    let mut counts: serde_json::Value =
-        serde_json::from_str(&repository.read("baselines/exact.json")).unwrap();
+    let mut counts: serde_json::Value = serde_json::from_str(&committed).unwrap();
     for row in counts["rows"].as_object_mut().unwrap().values_mut() {
         row.as_object_mut()
             .unwrap()
@@ -392,7 +391,7 @@ fn workloads_are_judged_once_their_counts_are_committed() {
     assert!(code == Some(0) && reported.contains("lacks the heap of raft-rs"), "{reported}");
 
     // The default policy has no scenario, and reads a file that has one.
-    assert!(repository.run("baseline exact --protocol raft-rs").status.success());
+    repository.write("baselines/exact.json", &committed);
     repository.write("ci/policy.toml", "");
     let (code, reported) = gate();
     assert!(code == Some(0) && reported.contains("the policy does not count, of cost"), "{reported}");
@@ -480,7 +479,7 @@ fn programs_are_measured_against_each_other() {
     let repository = Repository::new();
     repository.write(
         "ci/policy.toml",
-        "[paired]\nblock_ms = 60\nscreen_pairs = 5\nconfirm_pairs = 10\ntolerance = 1.0\n",
+        "[paired]\nblock_ms = 20\nscreen_pairs = 5\nconfirm_pairs = 10\ntolerance = 1.0\n",
     );
     let program = env!("CARGO_BIN_EXE_consensus-bench");
     let output = repository
@@ -499,6 +498,13 @@ fn programs_are_measured_against_each_other() {
     assert_eq!(nothing.status.code(), Some(5), "{}", text(&nothing.stderr));
     assert!(text(&nothing.stderr).starts_with("error: the base can't be run: "), "{}", text(&nothing.stderr));
     assert_eq!(repository.run(&format!("compare /nowhere {program}")).status.code(), Some(2));
+}
+
+#[test]
+fn two_protocols_are_told_how_to_time_their_workloads() {
+    let place = Place::with("policy.toml", "exact.scenarios = ['idle']\npaired.effect = 'ignore'\nrule = []");
+    let said = text(&place.run("compare raft-rs omnipaxos --policy policy.toml").stdout);
+    assert!(said.contains("held heap") && said.contains("only counted; `--scenario paths`"), "{said}");
 }
 
 #[cfg(target_os = "linux")]

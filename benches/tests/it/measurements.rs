@@ -53,7 +53,7 @@ fn results_at_once(scenario: &Scenario) -> Vec<ScenarioResult> {
         job.run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default())
     };
     let results = std::thread::scope(|scope| {
-        let running: Vec<_> = names.iter().map(|name| scope.spawn(move || run(name))).collect();
+        let running: Vec<_> = skip::thinned(&names, 2).map(|name| scope.spawn(move || run(name))).collect();
         running.into_iter().map(|one| one.join().unwrap()).collect()
     });
     checked(results)

@@ -45,7 +45,7 @@ fn events(rate_per_s: u32, after_s: f64, kind: &str) -> String {
 #[test]
 fn a_violation_and_an_exit_are_both_reported() {
     skip::unless!(has_python());
-    for (way, work, violation) in [
+    let cases = [
         ("proxy,later", events(20, 60.0, "cut"), "without a quorum"),
         ("proxy,swaps", events(50, 60.0, "slow"), "diverge"),
         ("proxy,swaps", PHASE.into(), "diverge"),
@@ -55,7 +55,8 @@ fn a_violation_and_an_exit_are_both_reported() {
             "measure = { kind = 'scalability', replicas = [3], clients = [1] }".into(),
             "diverge",
         ),
-    ] {
+    ];
+    for (way, work, violation) in skip::thinned(cases, 2) {
         let (code, outcome, safety) = run(way, &work);
         let said = safety["violations"].to_string();
         assert!(

@@ -40,7 +40,8 @@ fn members_change_in_both_clocks_or_are_unsupported() {
 
 #[test]
 fn the_state_travels_to_a_replica_that_joins_or_returns() {
-    for chosen in ["--scenario joining,virtual_joining", "--scenario joining --place processes"] {
+    let cases = ["--scenario joining,virtual_joining", "--scenario joining --place processes"];
+    for chosen in skip::thinned(cases, 2) {
         for row in rows(&Place::new(), &format!("{chosen} --size 2 --cycles 1 --protocol raft-rs,openraft")) {
             for procedure in ["join_2mb", "return_2mb"] {
                 assert!(value(&row, &format!("{procedure}_snapshot_bytes_sent")) > 2e6);

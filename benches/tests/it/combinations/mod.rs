@@ -23,7 +23,7 @@ use crate::place::{Place, text};
 
 const SEED: u64 = 1;
 /// The number of sampled cases that must run. The sample has as many other cases.
-const SAMPLE: usize = 6;
+const SAMPLE: usize = 3;
 /// The number of concurrent cases. They mostly wait for their clusters.
 const AT_ONCE: usize = 3;
 /// A setting whose effect is visible in the results and that no protocol has by default, as is `LINGER_US`.

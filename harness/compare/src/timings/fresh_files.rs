@@ -12,7 +12,7 @@ use std::sync::Mutex;
 
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::named_manifests::file_beside;
-use consensus_bench_store::{ProgramError, write_with_symbols};
+use consensus_bench_store::{ProgramError, write_stripped};
 use protocol_core::locked;
 
 use super::plan::PairedComparison;
@@ -29,7 +29,7 @@ pub(crate) struct FreshFiles(Mutex<Result<Copies, ComparisonError>>);
 
 struct Copies {
     folder: Temporary,
-    /// Each program without its debug sections.
+    /// Each program without its debug sections and symbols, which only profiles read.
     stripped: BTreeMap<PathBuf, PathBuf>,
     count: u64,
 }
@@ -73,7 +73,7 @@ impl Copies {
         for (index, program) in programs.into_iter().enumerate() {
             // All names are equally long, because even the length of a path can change the memory layout.
             let path = folder.path().join(format!("{index:03}"));
-            match write_with_symbols(program, &path) {
+            match write_stripped(program, &path) {
                 Ok(size) => bytes += size,
                 Err(ProgramError::Io { path, source }) if path != program => return Err(source),
                 // A program that can't be read is started as it is, and so fails as a side.
