@@ -238,9 +238,10 @@ fn an_interrupt_keeps_what_several_generators_measured() {
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
     // SIGINT would work too, except in a process that a script started in the background.
-    let interrupted =
-        Command::new("sh").args(["-c", &format!("kill -TERM {}", child.id())]).status().unwrap();
-    assert!(interrupted.success());
+    // The other processes answer late, as on a busy machine or a distant host.
+    let script =
+        "all=$(pgrep -P $0) && kill -STOP $all && kill -TERM $0 && { sleep 1.2; kill -CONT $all; true; }";
+    assert!(Command::new("sh").args(["-c", script, &child.id().to_string()]).status().unwrap().success());
     let output = child.wait_with_output().unwrap();
     let results: RunResults = serde_json::from_slice(&output.stdout).unwrap();
     let row = &results.results[0];

@@ -268,7 +268,8 @@ pub struct RunningLoad<T> {
 impl<T> RunningLoad<T> {
     /// Waits for the load to end, for at most `limit`, and only briefly after Ctrl-C.
     pub fn wait(self, limit: Duration) -> Result<T, RunError> {
-        const INTERRUPT_GRACE: Duration = Duration::from_millis(800);
+        // Only a load that hangs uses it up. Further generators need several round trips to hand over their records.
+        const INTERRUPT_GRACE: Duration = Duration::from_secs(5);
         match interrupt::receive(&self.receiver, limit, INTERRUPT_GRACE) {
             Ok(record) => record,
             Err(RecvTimeoutError::Timeout) => Err(RunError::LoadHung(limit)),
