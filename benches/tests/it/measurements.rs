@@ -37,7 +37,7 @@ fn results_of(order: Order, scenario: &Scenario) -> Vec<ScenarioResult> {
     checked(results)
 }
 
-/// Runs the same protocols as [`results`] concurrently, for scenarios that mostly wait and tests that check no timings.
+/// Runs a sample of the protocols of [`results`] concurrently, for scenarios that mostly wait and tests that check no timings.
 fn results_at_once(scenario: &Scenario) -> Vec<ScenarioResult> {
     let names: Vec<String> = consensus_bench_suite::suite()
         .all()

@@ -228,6 +228,7 @@ fn longest_log_bytes(folder: &std::path::Path) -> u64 {
 
 #[test]
 fn an_interrupt_keeps_what_several_generators_measured() {
+    skip::unless!(skip::has("command -v pgrep", "procps"));
     let place = Place::with("scenario.toml", RAMP);
     let arguments =
         "run --no-history --quiet --format json --file scenario.toml --protocol raft-rs --storage wal";
