@@ -12,7 +12,7 @@ use std::time::Duration;
 use cases::{Case, Dimensions, Happening, SettingsFrom, Subcommand};
 use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
 use consensus_bench_data::scenario::{StorageConfig, TransportKind};
-use consensus_bench_process::exit::{EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
 use protocol_core::patient;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
@@ -176,7 +176,7 @@ impl PreparedCase {
                 let compared = self.place.run(&self.run("--baseline first"));
                 // Some rows can't be compared, which is no pass.
                 if text(&compared.stderr).contains("No verdict: nothing could be judged") {
-                    assert_eq!(compared.status.code(), Some(5));
+                    assert_eq!(compared.status.code(), Some(EXIT_BASELINE.into()));
                 } else {
                     self.row(&compared);
                 }
@@ -195,12 +195,9 @@ impl PreparedCase {
                     "{said}{}",
                     text(&again.stderr)
                 );
-                assert!(
-                    self.place
-                        .says("compare first latest --budget 0s --format json")
-                        .contains("\"refused\": []")
-                        || is_stale
-                );
+                if !is_stale {
+                    self.check_stored_comparison(&row);
+                }
             }
             Subcommand::Report => {
                 self.place.says("report latest --output page.html");
@@ -212,6 +209,16 @@ impl PreparedCase {
             }
             _ => self.check_other_clock(&row),
         }
+    }
+
+    /// Checks that the rows of the first and the latest run belong together.
+    fn check_stored_comparison(&self, row: &ScenarioResult) {
+        let compared = self.place.run("compare first latest --budget 0s --format json");
+        let said = text(&compared.stdout);
+        assert!(said.contains("\"refused\": []"), "{said}{}", text(&compared.stderr));
+        // Without a budget only counts are judged, and a row in real time has none.
+        let expected = if row.scenario.work.is_virtual() { EXIT_OK } else { EXIT_BASELINE };
+        assert_eq!(compared.status.code(), Some(expected.into()), "{said}");
     }
 
     fn check_what_was_in_force(&self, row: &ScenarioResult) {
