@@ -14,11 +14,12 @@ measure = { kind = "long_life", commands = 120000, limit_s = 600 }
 name = "cut_short"
 measure = { kind = "long_life", commands = 1000000000, limit_s = 0.1 }
 
+# A pause shows only among several slices of 20 ms, and a fast machine commits 10,000 commands in one.
 [[scenario]]
 name = "life_over_tcp"
 network = { kind = "tcp" }
 timeout_ms = 60000
-measure = { kind = "long_life", commands = 10000, limit_s = 600 }
+measure = { kind = "long_life", commands = 100000, limit_s = 600 }
 
 [[scenario]]
 name = "flushes"
@@ -81,7 +82,7 @@ fn long_life_reports_its_time_limit_and_runs_over_tcp() {
     let said = place.says("run -q --file s.toml --scenario life_over_tcp --protocol raft-rs");
     assert!(said.contains("upper bound: in a single run, a pause may be the machine's"), "{said}");
     assert!(
-        value(&found, "life_commands").unwrap() >= 1e4 && found["results"][0]["safety"]["checked"] == true
+        value(&found, "life_commands").unwrap() >= 1e5 && found["results"][0]["safety"]["checked"] == true
     );
 }
 
