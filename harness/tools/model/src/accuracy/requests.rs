@@ -15,7 +15,8 @@ const LONG_TAIL_PERCENT: f64 = 1.2;
 /// The share of the requests that take longer than the clients wait.
 const LATE_PERCENT: f64 = 20.0;
 const SHORT_TIMEOUT_MS: f64 = 250.0;
-const OVERLOAD_WORK_US: f64 = 50.0;
+/// The harness adds a few microseconds to each request, and the wait in an overload doubles that share.
+const OVERLOAD_WORK_US: f64 = 250.0;
 
 /// Returns the experiments on a tail at the end of a phase, on time-outs and on an overload.
 pub(super) fn experiments() -> [Experiment; 3] {
