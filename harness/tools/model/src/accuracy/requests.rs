@@ -15,8 +15,9 @@ const LONG_TAIL_PERCENT: f64 = 1.2;
 /// The share of the requests that take longer than the clients wait.
 const LATE_PERCENT: f64 = 20.0;
 const SHORT_TIMEOUT_MS: f64 = 250.0;
-/// The harness adds a few microseconds to each request, and the wait in an overload doubles that share.
-const OVERLOAD_WORK_US: f64 = 250.0;
+const OVERLOAD_WORK_US: f64 = 50.0;
+/// At twice the capacity, each percent of capacity that the machine withholds lengthens the wait by two percent.
+const WAIT_TOLERANCE: f64 = 2.0 * LOOSE_TOLERANCE;
 
 /// Returns the experiments on a tail at the end of a phase, on time-outs and on an overload.
 pub(super) fn experiments() -> [Experiment; 3] {
@@ -35,7 +36,7 @@ pub(super) fn experiments() -> [Experiment; 3] {
     let capacity_per_s = 1e6 / OVERLOAD_WORK_US;
     let answers = [
         known("commits/s in an overload", metric::THROUGHPUT_PER_S, capacity_per_s, LOOSE_TOLERANCE),
-        known("p99 in an overload", metric::RESPONSE_NS_P99, 0.99 * STEADY_S * 1e9, LOOSE_TOLERANCE),
+        known("p99 in an overload", metric::RESPONSE_NS_P99, 0.99 * STEADY_S * 1e9, WAIT_TOLERANCE),
     ];
     [tail, late, experiment(2.0 * capacity_per_s, &answers).with_setting(WORK, OVERLOAD_WORK_US)]
 }
