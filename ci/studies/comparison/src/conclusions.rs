@@ -14,7 +14,7 @@ const LIBRARY_REMARK: &str = "raft-rs has the settings of TiKV, and openraft its
                               service on any library will be slower, because these rows store no keys and have no clients on \
                               a network.";
 const SERVER_REMARK: &str = "Choose by purpose: etcd is a key-value store on Raft, rabbitmq a queue on Raft, and zookeeper a \
-                             tree of keys on Zab. Their rates are not ranked, because they ran minutes apart, and a server's \
+                             tree of keys on Zab. Their speed is not ranked, because they ran minutes apart, and a server's \
                              three replicas shared the cores with a proxy and the load. On hosts of their own they can \
                              reach more: the performance guide of etcd reports over 30,000 writes/s.";
 const LIMITS: &str = "No rate is a capacity plan, because it has no latency target. Outages mostly follow the time-outs, which \
