@@ -10,6 +10,8 @@ import puppeteer from "puppeteer-core";
 
 const axe = createRequire(import.meta.url).resolve("axe-core/axe.min.js");
 const [chromium, ...paths] = process.argv.slice(2);
+// The limit only ends a browser that hangs. On a busy machine, one page can take more than the default of 30 s.
+const patienceMs = 300_000;
 const faults = [];
 const fault = (text) => faults.push(text);
 
@@ -108,6 +110,7 @@ const seen = (page, selector) => page.$$eval(selector, (all) => all.filter((one)
 // All checks of a page share a tab, because each new one starts a process.
 async function newTab(browser, path) {
   const page = await browser.newPage();
+  page.setDefaultTimeout(patienceMs);
   page.on("console", (message) => {
     if (["error", "warn"].includes(message.type())) fault(`${path}: console: ${message.text()}`);
   });
@@ -225,7 +228,7 @@ function CSS_escape(text) {
 // An emulated GPU, spare processes and the browser's own pages would only take time.
 const unused = "SpareRendererForSitePerProcess,WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI";
 const args = ["--no-sandbox", "--disable-gpu", "--disable-software-rasterizer", `--disable-features=${unused}`];
-const browser = await puppeteer.launch({ executablePath: chromium, args });
+const browser = await puppeteer.launch({ executablePath: chromium, args, timeout: patienceMs, protocolTimeout: patienceMs });
 try {
   for (const path of paths) {
     const page = await newTab(browser, path);
