@@ -1,12 +1,15 @@
 //! Counts the instructions of every path with callgrind: `cargo bench -p consensus-bench-instructions --bench paths`.
-//! `CONSENSUS_BENCH_PROTOCOLS` names the protocols. docs/reference/workloads.md describes the paths.
+//! An argument or `CONSENSUS_BENCH_PROTOCOLS` names the protocols. docs/reference/workloads.md describes the paths.
 
 #![expect(missing_docs, reason = "gungraun's macros write no documentation")]
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 
 use consensus_bench::bench::PROTOCOLS_VARIABLE;
 use consensus_bench_callgrind::C_LIBRARY;
 use consensus_bench_run::families;
-use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_run::workloads::{METERED_FUNCTION, PATHS, Workload, WorkloadOutcome};
 // The macros refer to the crate by this name.
 use iai_callgrind as gungraun;
@@ -16,13 +19,37 @@ use iai_callgrind::{
 
 const USUAL_PROTOCOL: &str = "raft-rs";
 
+fn select(names: &str) -> Result<Suite, SuiteError> {
+    let names: Vec<_> = names.split(',').filter(|name| *name != "all").map(String::from).collect();
+    let suite = Suite::of(consensus_bench_protocols::all())?;
+    suite.select(&families::expand(&suite, &names))
+}
+
+/// Starts this program again with the protocols of its arguments in the variable. gungraun would take them for a filter
+/// of its numbered benchmarks, and run none.
+fn move_protocols_to_variable() {
+    let (protocols, others): (Vec<_>, Vec<_>) =
+        std::env::args().skip(1).partition(|argument| select(argument).is_ok());
+    if !protocols.is_empty() {
+        let program = std::env::current_exe().unwrap_or_else(|error| panic!("{error}"));
+        panic!("{}", Command::new(program).args(others).env(PROTOCOLS_VARIABLE, protocols.join(",")).exec());
+    }
+}
+
+fn config() -> LibraryBenchmarkConfig {
+    move_protocols_to_variable();
+    let metered = EntryPoint::Custom(format!("*{METERED_FUNCTION}*"));
+    LibraryBenchmarkConfig::default()
+        .env(C_LIBRARY.0, C_LIBRARY.1)
+        .pass_through_env(PROTOCOLS_VARIABLE)
+        .tool(Callgrind::with_args(["--cache-sim=no"]).entry_point(metered))
+        .clone()
+}
+
 /// Returns each path of each chosen protocol, as far as the protocol has it.
 fn rows() -> Vec<(Workload, Registration)> {
     let names = std::env::var(PROTOCOLS_VARIABLE).unwrap_or_else(|_| USUAL_PROTOCOL.into());
-    let names: Vec<_> = names.split(',').filter(|name| *name != "all").map(String::from).collect();
-    let suite = Suite::of(consensus_bench_protocols::all())
-        .and_then(|suite| suite.select(&families::expand(&suite, &names)));
-    let suite = suite.unwrap_or_else(|error| panic!("{error}"));
+    let suite = select(&names).unwrap_or_else(|error| panic!("{error}"));
     let all = suite.all().iter().flat_map(|protocol| PATHS.iter().map(move |path| (path, protocol)));
     all.filter(|(path, protocol)| path.is_taken_by(protocol))
         .map(|(path, protocol)| (Workload::Path(path), protocol.clone()))
@@ -43,9 +70,4 @@ fn workload((workload, protocol): (Workload, Registration)) {
 
 library_benchmark_group!(name = paths, benchmarks = workload);
 
-main!(
-    config = LibraryBenchmarkConfig::default().env(C_LIBRARY.0, C_LIBRARY.1)
-        .pass_through_env(PROTOCOLS_VARIABLE)
-        .tool(Callgrind::with_args(["--cache-sim=no"]).entry_point(EntryPoint::Custom(format!("*{METERED_FUNCTION}*"))));
-    library_benchmark_groups = paths
-);
+main!(config = config(); library_benchmark_groups = paths);
