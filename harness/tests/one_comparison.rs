@@ -23,6 +23,8 @@ const SIDE: &str = "SIDE";
 const CHILD: &str = consensus_bench_process::child::VARIABLE;
 /// The file whose text kills each child that has it in its request.
 const KILL_FILE: &str = "target/kill";
+/// The file that names the sides whose clusters of four replicas stall.
+const STALL_FILE: &str = "target/stall";
 /// The setting of the side that fails with five replicas, and violates a guarantee with thirteen.
 const KEPT_IF_BROKEN: f64 = 257.0;
 /// No timing decides anything here: CPU times have a wide tolerance, and the others are ignored.
@@ -77,7 +79,11 @@ impl Protocol for Known {
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let is_broken = spec.settings.get(&KEPT) == KEPT_IF_BROKEN;
+        let stalls = |side: String| fs::read_to_string(STALL_FILE).is_ok_and(|sides| sides.contains(&side));
         match spec.replicas {
+            4 if std::env::var(SIDE).is_ok_and(stalls) => {
+                Ok(Replicas::new(DriverOptions::of(&Reference.descriptor()), |_: Boot<Command>| Ok(Mute)))
+            }
             5 if is_broken => Err(LaunchError::Library("it never starts".into())),
             13 if is_broken => {
                 Ok(Replicas::new(DriverOptions::of(&PrimaryBackup.descriptor()), |boot: Boot<Command>| {
@@ -92,6 +98,16 @@ impl Protocol for Known {
             _ => Reference.replicas(spec),
         }
     }
+}
+
+/// A replica that answers nothing.
+struct Mute;
+
+impl Replica for Mute {
+    type Message = Packet;
+    type Record = Command;
+
+    fn step(&mut self, _: Time, _: Input<Packet>, _: &mut Effects<Self>) {}
 }
 
 /// The example's replica, whose backups apply other commands than the primary.
@@ -368,9 +384,19 @@ fn the_failures_of_a_new_protocol_are_not_known() {
     assert!(at.call("wider", gate, 0)[0].starts_with("Passed, if the reviewer agrees"));
 }
 
+fn a_stall_prevents_a_proof_only_if_it_is_new(at: &Workspace) {
+    for (stalling, code, words) in
+        [("base,better", 0, "no new violation"), ("better", 6, "the base shows nothing of this kind")]
+    {
+        at.write(STALL_FILE, stalling);
+        let printed = at.call("better", "prove --protocol known --base main --seeds 12", code).concat();
+        assert!(printed.contains(words), "{printed}");
+    }
+    fs::remove_file(at.path(STALL_FILE)).unwrap();
+}
+
 /// Makes each step fail in turn, in comparisons that pass otherwise, and without `--fail-on-regression`.
-fn no_command_passes_if_a_step_fails() {
-    let at = Workspace::new("better", BRIEF_POLICY);
+fn no_command_passes_if_a_step_fails(at: &Workspace) {
     at.call("base", "run --quiet --scenario idle --save-baseline before", 0);
     let mut commands = [
         "--bench --baseline before",
@@ -470,6 +496,8 @@ fn main() -> ExitCode {
     a_gain_a_loss_a_violation_and_a_failure_get_one_decision(&at);
     a_broken_policy_is_refused_before_any_measurement(&at);
     the_failures_of_a_new_protocol_are_not_known();
-    no_command_passes_if_a_step_fails();
+    let at = Workspace::new("better", BRIEF_POLICY);
+    a_stall_prevents_a_proof_only_if_it_is_new(&at);
+    no_command_passes_if_a_step_fails(&at);
     ExitCode::SUCCESS
 }

@@ -165,13 +165,15 @@ fn describe_proof(report: &Report) -> String {
     let Some(gain) = report.gain().map(|(tier, finding)| Value { tier, finding }) else {
         return String::new();
     };
+    let has_known = report.findings().any(|finding| matches!(finding.fact, Fact::Violation(_)));
     format!(
-        "{} is better in {} of {} ({}){}, with no loss, and no violation in {}",
+        "{} is better in {} of {} ({}){}, with no loss, and no {}violation in {}",
         gain.finding.row.protocol(),
         gain.cost(),
         gain.finding.row.without_protocol(),
         gain.change_text(),
         if gain.is_count() { " but in no timing" } else { "" },
+        if has_known { "new " } else { "" },
         counted(judged(report, |tier| tier.tier == Tier::Safety), "schedule"),
     )
 }

@@ -177,16 +177,6 @@ impl Batch {
         Failures::of(&all.findings, if is_rare { &[] } else { &all.undecided }, places, side)
     }
 
-    /// Runs the batch in another program, which may be built from a different commit.
-    pub(crate) fn run_in(
-        self,
-        program: &Path,
-        protocol: &str,
-        progress: impl Fn(&str),
-    ) -> Result<BatchResult, ChildError> {
-        self.run_with_command(|| Command::new(program), protocol, progress)
-    }
-
     /// Runs the batch in another program. Only the first finding for which `counts` returns true is kept, and it ends
     /// the batch.
     pub(crate) fn run_filtered<E: From<ChildError>>(

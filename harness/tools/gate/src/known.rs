@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use consensus_bench_compare::verdict::{Excuse, Fact, Finding, VerdictEffect};
 use consensus_bench_schedules::{FailingSeed, Violation};
 use consensus_bench_table::quantity;
 
@@ -132,8 +133,15 @@ impl KnownFailures {
         schedules > self.failing as u64
     }
 
+    /// Returns the finding on a protocol's failures among this many schedules, or `None` if there are none.
+    pub(crate) fn finding(&self, protocol: &str, schedules: u64) -> Option<Finding> {
+        let violation =
+            Finding::new(format!("safety/{protocol}"), Fact::Violation(None), VerdictEffect::Warn);
+        Some(violation.because(self.describe(schedules)?).excused(Excuse::Known))
+    }
+
     /// Returns one line on the failures among this many schedules, or `None` if there are none.
-    pub(crate) fn describe(&self, schedules: u64) -> Option<String> {
+    fn describe(&self, schedules: u64) -> Option<String> {
         let command = self.command.as_ref()?;
         let failing = self.failing;
         let guarantees = self

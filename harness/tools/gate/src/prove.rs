@@ -26,6 +26,7 @@ use protocol_core::LaunchError;
 use thiserror::Error;
 
 use self::conformance::Touched;
+use crate::base_schedules::Base;
 use crate::error::GateError;
 use crate::options::{BASE, GateOptions, HEAD};
 use crate::run::{check_policy, unbuilt_head};
@@ -319,7 +320,9 @@ fn run_checks(
 
     let count = gate.options.policy.safety.schedules;
     progress(schedules);
-    if !goes_on(gate, schedules::run(proof, &built, registration, count, progress)?) {
+    let base = Base { sides: &mut gate.sides, time: &mut gate.time, protocols: &gate.options.protocols };
+    let explored = schedules::run(proof, base, &built, registration, count, progress)?;
+    if !goes_on(gate, explored) {
         return Ok(());
     }
     progress(assertions);

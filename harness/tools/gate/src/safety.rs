@@ -23,7 +23,7 @@ use crate::schedule_files::{SafetyResults, keep_last_stories, replay_committed};
 use crate::tiers::{Gate, UNREACHED_REASON, is_certain_violation};
 use consensus_bench_compare::policy::{SafetyPolicy, Shard};
 use consensus_bench_compare::verdict::{
-    Excuse, Fact, Finding, Omission, Tier, TierReport, TierStatus, VerdictEffect,
+    Fact, Finding, Omission, Tier, TierReport, TierStatus, VerdictEffect,
 };
 
 impl Gate<'_> {
@@ -195,7 +195,7 @@ impl SeedRunner<'_, '_> {
             }
         }
         let name = &registration.name;
-        let of_known = known.failures.describe(schedules);
+        let of_known = known.failures.finding(name, schedules);
         if (of_known.is_some() || known.accepted > 0)
             && !known.failures.has_a_pass_among(schedules.saturating_sub(known.accepted))
         {
@@ -203,8 +203,7 @@ impl SeedRunner<'_, '_> {
                 format!("{name} passes no schedule, so a new bug could not show: repair the known one first");
             findings.push(without_verdict(name, reason, self.policy.effect));
         }
-        let violation = Finding::new(format!("safety/{name}"), Fact::Violation(None), VerdictEffect::Warn);
-        findings.extend(of_known.map(|reason| violation.because(reason).excused(Excuse::Known)));
+        findings.extend(of_known);
         Ok(schedules)
     }
 
