@@ -25,15 +25,18 @@ fn select(names: &str) -> Result<Suite, SuiteError> {
     suite.select(&families::expand(&suite, &names))
 }
 
-/// Starts this program again with the protocols of its arguments in the variable. gungraun would take them for a filter
-/// of its numbered benchmarks, and run none.
+/// Starts this program again with the protocols of its first argument in the variable. gungraun would take them for a
+/// pattern of its numbered benchmarks, and run none.
 fn move_protocols_to_variable() {
-    let (protocols, others): (Vec<_>, Vec<_>) =
-        std::env::args().skip(1).partition(|argument| select(argument).is_ok());
-    if !protocols.is_empty() {
-        let program = std::env::current_exe().unwrap_or_else(|error| panic!("{error}"));
-        panic!("{}", Command::new(program).args(others).env(PROTOCOLS_VARIABLE, protocols.join(",")).exec());
+    let mut arguments = std::env::args().skip(1);
+    let is_name = |first: &String| !first.starts_with('-') && !first.contains(['*', '?', ':']);
+    let Some(names) = arguments.next().filter(is_name) else { return };
+    if let Err(error) = select(&names) {
+        eprintln!("error: {error}");
+        std::process::exit(2);
     }
+    let program = std::env::current_exe().unwrap_or_else(|error| panic!("{error}"));
+    panic!("{}", Command::new(program).args(arguments).env(PROTOCOLS_VARIABLE, names).exec());
 }
 
 fn config() -> LibraryBenchmarkConfig {

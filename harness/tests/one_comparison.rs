@@ -384,12 +384,17 @@ fn the_failures_of_a_new_protocol_are_not_known() {
     assert!(at.call("wider", gate, 0)[0].starts_with("Passed, if the reviewer agrees"));
 }
 
-fn a_stall_prevents_a_proof_only_if_it_is_new(at: &Workspace) {
-    for (stalling, code, words) in
-        [("base,better", 0, "no new violation"), ("better", 6, "the base shows nothing of this kind")]
-    {
+fn a_stall_prevents_a_proof_only_if_it_is_new_or_frequent(at: &Workspace) {
+    let cases = [
+        ("base,better", 12, 0, "only known stalls"),
+        ("better", 12, 6, "the base shows nothing of this kind"),
+        ("better", 400, 6, "and 0 on the base"),
+        ("base,better", 400, 5, "it stalls too often"),
+    ];
+    for (stalling, seeds, code, words) in cases {
         at.write(STALL_FILE, stalling);
-        let printed = at.call("better", "prove --protocol known --base main --seeds 12", code).concat();
+        let prove = format!("prove --protocol known --base main --seeds {seeds}");
+        let printed = at.call("better", &prove, code).concat();
         assert!(printed.contains(words), "{printed}");
     }
     fs::remove_file(at.path(STALL_FILE)).unwrap();
@@ -497,7 +502,7 @@ fn main() -> ExitCode {
     a_broken_policy_is_refused_before_any_measurement(&at);
     the_failures_of_a_new_protocol_are_not_known();
     let at = Workspace::new("better", BRIEF_POLICY);
-    a_stall_prevents_a_proof_only_if_it_is_new(&at);
+    a_stall_prevents_a_proof_only_if_it_is_new_or_frequent(&at);
     no_command_passes_if_a_step_fails(&at);
     ExitCode::SUCCESS
 }

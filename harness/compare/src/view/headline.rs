@@ -167,13 +167,13 @@ fn describe_proof(report: &Report) -> String {
     };
     let has_known = report.findings().any(|finding| matches!(finding.fact, Fact::Violation(_)));
     format!(
-        "{} is better in {} of {} ({}){}, with no loss, and no {}violation in {}",
+        "{} is better in {} of {} ({}){}, with no loss, and {} in {}",
         gain.finding.row.protocol(),
         gain.cost(),
         gain.finding.row.without_protocol(),
         gain.change_text(),
         if gain.is_count() { " but in no timing" } else { "" },
-        if has_known { "new " } else { "" },
+        if has_known { "only known stalls" } else { "no violation" },
         counted(judged(report, |tier| tier.tier == Tier::Safety), "schedule"),
     )
 }

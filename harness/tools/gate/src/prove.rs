@@ -204,6 +204,11 @@ fn notes_on_policy(policy: &Policy, protocols: &[&str]) -> Vec<String> {
     {
         notes.push("a proof also rejects the losses that the policy's effects let pass".into());
     }
+    if !policy.tolerates_known() {
+        notes.push(
+            "a proof lets rare stalls pass that the base has too, although `[known]` blocks them".into(),
+        );
+    }
     if effects.contains(&VerdictEffect::Ignore) {
         notes.push("the costs that rules of the policy ignore were not compared".into());
     }

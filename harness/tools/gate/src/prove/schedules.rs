@@ -5,6 +5,8 @@
 //! [known](crate::known), as in the gate. No other violation can.
 
 use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
 
 use consensus_bench_process::child::ChildError;
 use consensus_bench_run::suite::Registration;
@@ -44,61 +46,88 @@ pub(super) fn run(
     let mut known = KnownFailures::default();
     let mut kinds_of_base = BTreeSet::new();
     for batch in batches {
-        let mut stalled = BatchResult::default();
-        let mut explored = batch.run_filtered(&built.head, name, progress, |found| {
-            let may_be_known = is_stall(found) && stalled.findings.len() < MAX_STALLS;
-            stalled.findings.extend(may_be_known.then(|| found.clone()));
-            Ok::<_, ChildError>(!may_be_known)
-        })?;
+        let (explored, mut stalled) = run_despite_stalls(batch, &built.head, name, progress)?;
         report.judged += explored.schedules as usize;
-        if explored.findings.is_empty() && !stalled.findings.is_empty() {
-            let why_new = match base.compare(batch, name, &stalled, &mut kinds_of_base, progress) {
-                Ok(Comparison::Known { head, base }) => {
-                    known.add(&head, &base, |seed| batch.row_and_command(name, seed).1);
-                    None
+        report.findings.extend(batch.findings(name, &explored, VerdictEffect::Block));
+        if !explored.findings.is_empty() {
+            let again = Batch { count: (3 * explored.schedules).max(MIN_BASE_SCHEDULES), ..batch };
+            report.notes.push(clear_base(again, &built.base, name, progress)?);
+            break;
+        }
+        let Some(first) = stalled.findings.first() else { continue };
+        let repeat = |seed| batch.row_and_command(name, seed).1;
+        let ran = Batch { count: explored.schedules, ..batch };
+        match base.compare(ran, name, &stalled, &mut kinds_of_base, progress) {
+            Ok(Comparison::Known { head, base }) => {
+                let stalls = stalled.findings.len();
+                if stalls > MAX_STALLS || stalls as u64 >= ran.count {
+                    let command = repeat(first.seed);
+                    let how = format!("it stalls too often; `cargo consensus-bench {command}`");
+                    return Err(unsafe_base_error(&how));
                 }
-                Ok(Comparison::New(blame)) => {
-                    stalled.findings.retain(|found| blame.seeds.contains(&found.seed));
-                    Some(blame.reason)
-                }
-                Ok(Comparison::NoBase) => Some("the base has no such protocol".into()),
-                Err(error) => Some(format!("the base could not run these schedules: {error}")),
-            };
-            if let Some(why) = why_new {
-                explored.findings = stalled.findings;
-                report.findings.extend(batch.findings(name, &explored, VerdictEffect::Block));
-                report.notes.push(why);
+                known.add(&head, &base, repeat);
+            }
+            Ok(Comparison::New(blame)) => {
+                stalled.findings.retain(|found| blame.seeds.contains(&found.seed));
+                report.findings.extend(batch.findings(name, &stalled, VerdictEffect::Block));
+                report.notes.push(blame.reason);
                 break;
             }
-        }
-        report.findings.extend(batch.findings(name, &explored, VerdictEffect::Block));
-        let Some(first) = explored.findings.first() else { continue };
-        let is_as_grave = |found: &FailingSeed| Ok::<_, ChildError>(is_stall(first) || !is_stall(found));
-        let again = Batch { count: (3 * explored.schedules).max(MIN_BASE_SCHEDULES), ..batch };
-        match again.run_filtered(&built.base, name, |what| progress(&format!("base: {what}")), is_as_grave) {
-            Ok(of_base) => {
-                let found = again.findings(name, &of_base, VerdictEffect::Block);
-                if let Some(first) = found.iter().find(|found| found.harm().is_some()) {
-                    return Err(unsafe_base_error(&first.details().unwrap_or_default()));
-                }
-                let run = of_base.schedules;
-                report.notes.push(format!(
-                    "the base has no such violation in the first {run} schedules of this kind"
-                ));
+            Ok(Comparison::NoBase) => {
+                return Ok(report.omitted(Omission::Error, "the base has no such protocol"));
             }
-            Err(error) => report.notes.push(format!("the base could not run these schedules: {error}")),
+            Err(error) => {
+                let reason = format!("a schedule stalls, and the base could not be compared: {error}");
+                return Ok(report.omitted(Omission::Error, reason));
+            }
         }
-        break;
     }
     if report.findings.is_empty() && (report.judged as u64) < proof.schedules[0] {
         let reason = format!("only {} of {} schedules reached a verdict", report.judged, proof.schedules[0]);
         return Ok(report.omitted(Omission::Error, reason));
     }
-    if report.findings.is_empty() && !known.has_a_pass_among(report.judged as u64) {
-        return Err(unsafe_base_error("every schedule stalls"));
-    }
     report.findings.extend(known.finding(name, report.judged as u64));
     Ok(report)
+}
+
+/// Runs a batch until a schedule has a graver violation than a stall, or too many stall. Returns the stalls separately.
+fn run_despite_stalls(
+    batch: Batch,
+    program: &Path,
+    name: &str,
+    progress: &impl Fn(&str),
+) -> Result<(BatchResult, BatchResult), ChildError> {
+    let mut stalled = BatchResult::default();
+    let mut explored = batch.run(name, progress, |asked| {
+        let mut group = batch.request(Command::new(program), asked)?;
+        stalled.findings.extend(group.findings.iter().filter(|found| is_stall(found)).cloned());
+        group.findings.retain(|found| !is_stall(found) || stalled.findings.len() > MAX_STALLS);
+        Ok::<_, ChildError>(group)
+    })?;
+    explored.findings.retain(|found| !is_stall(found));
+    Ok((explored, stalled))
+}
+
+/// Returns a note on the base's schedules, or an error if one of them has a graver violation than a stall.
+fn clear_base(
+    batch: Batch,
+    program: &Path,
+    name: &str,
+    progress: &impl Fn(&str),
+) -> Result<String, ProveError> {
+    let progress = |what: &str| progress(&format!("base: {what}"));
+    let of_base =
+        match batch.run_filtered(program, name, progress, |found| Ok::<_, ChildError>(!is_stall(found))) {
+            Ok(of_base) => of_base,
+            Err(error) => return Ok(format!("the base could not run these schedules: {error}")),
+        };
+    match batch.findings(name, &of_base, VerdictEffect::Block).iter().find(|found| found.harm().is_some()) {
+        Some(first) => Err(unsafe_base_error(&first.details().unwrap_or_default())),
+        None => Ok(format!(
+            "the base has no such violation in the first {} schedules of this kind",
+            of_base.schedules
+        )),
+    }
 }
 
 fn is_stall(found: &FailingSeed) -> bool {
