@@ -4,6 +4,7 @@
 #![expect(missing_docs, reason = "gungraun's macros write no documentation")]
 
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Command;
 
 use consensus_bench::bench::PROTOCOLS_VARIABLE;
@@ -18,6 +19,7 @@ use iai_callgrind::{
 };
 
 const USUAL_PROTOCOL: &str = "raft-rs";
+const RESTARTED: &str = "CONSENSUS_BENCH_RESTARTED";
 
 fn select(names: &str) -> Result<Suite, SuiteError> {
     let names: Vec<_> = names.split(',').filter(|name| *name != "all").map(String::from).collect();
@@ -25,22 +27,33 @@ fn select(names: &str) -> Result<Suite, SuiteError> {
     suite.select(&families::expand(&suite, &names))
 }
 
-/// Starts this program again with the protocols of its first argument in the variable. gungraun would take them for a
-/// pattern of its numbered benchmarks, and run none.
-fn move_protocols_to_variable() {
-    let mut arguments = std::env::args().skip(1);
+fn names_in_variable() -> String {
+    std::env::var(PROTOCOLS_VARIABLE).unwrap_or_else(|_| USUAL_PROTOCOL.into())
+}
+
+/// Starts this program again, because gungraun knows the benchmarks only by their numbers. It would take a protocol for a
+/// pattern, hide the names that the benchmarks print, and compare one protocol's counts with those of another.
+fn restart_for_gungraun() {
+    if std::env::var_os(RESTARTED).is_some() {
+        return;
+    }
+    let mut arguments = std::env::args().skip(1).peekable();
     let is_name = |first: &String| !first.starts_with('-') && !first.contains(['*', '?', ':']);
-    let Some(names) = arguments.next().filter(is_name) else { return };
+    let names = arguments.next_if(is_name).unwrap_or_else(names_in_variable);
     if let Err(error) = select(&names) {
         eprintln!("error: {error}");
         std::process::exit(2);
     }
-    let program = std::env::current_exe().unwrap_or_else(|error| panic!("{error}"));
-    panic!("{}", Command::new(program).args(arguments).env(PROTOCOLS_VARIABLE, names).exec());
+    let mut again = Command::new(std::env::current_exe().unwrap_or_else(|error| panic!("{error}")));
+    let home = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("gungraun").join(&names);
+    let home = (names != USUAL_PROTOCOL).then(|| ("GUNGRAUN_HOME", home.into_os_string()));
+    let defaults = home.into_iter().chain([("GUNGRAUN_NOCAPTURE", "true".into())]);
+    again.envs(defaults.filter(|(name, _)| std::env::var_os(name).is_none()));
+    panic!("{}", again.args(arguments).env(PROTOCOLS_VARIABLE, names).env(RESTARTED, "1").exec());
 }
 
 fn config() -> LibraryBenchmarkConfig {
-    move_protocols_to_variable();
+    restart_for_gungraun();
     let metered = EntryPoint::Custom(format!("*{METERED_FUNCTION}*"));
     LibraryBenchmarkConfig::default()
         .env(C_LIBRARY.0, C_LIBRARY.1)
@@ -51,8 +64,7 @@ fn config() -> LibraryBenchmarkConfig {
 
 /// Returns each path of each chosen protocol, as far as the protocol has it.
 fn rows() -> Vec<(Workload, Registration)> {
-    let names = std::env::var(PROTOCOLS_VARIABLE).unwrap_or_else(|_| USUAL_PROTOCOL.into());
-    let suite = select(&names).unwrap_or_else(|error| panic!("{error}"));
+    let suite = select(&names_in_variable()).unwrap_or_else(|error| panic!("{error}"));
     let all = suite.all().iter().flat_map(|protocol| PATHS.iter().map(move |path| (path, protocol)));
     all.filter(|(path, protocol)| path.is_taken_by(protocol))
         .map(|(path, protocol)| (Workload::Path(path), protocol.clone()))
