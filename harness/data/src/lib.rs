@@ -8,7 +8,7 @@ pub mod files;
 pub mod machine;
 /// The keys of metrics.
 pub mod metric {
-    pub use crate::results::declared::{Form, Kind, Quantity};
+    pub use crate::results::declared::{Combination, Form, Kind, Quantity};
     pub use crate::results::exact::{growth_key, part_of};
     pub use crate::results::key::{Key, Part, Variant};
     pub use crate::results::metrics::*;

@@ -22,6 +22,8 @@ pub struct Quantity {
     pub kind: Kind,
     /// The interpretation of the values.
     pub form: Form,
+    /// The way in which the values of an episode's cycles or seeds become one.
+    pub combination: Combination,
     /// Whether protocols are ranked by it in every episode or size that has it.
     pub is_ranked_in_parts: bool,
     /// Whether it has a value for each of several subjects.
@@ -68,6 +70,25 @@ pub enum Form {
     Floor,
 }
 
+/// The way in which the values of an episode's cycles or seeds become one. It is the same in both clocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Combination {
+    /// Their median.
+    Median,
+    /// Their 90th percentile.
+    P90,
+    /// The lowest of them.
+    Minimum,
+    /// The highest of them.
+    Maximum,
+    /// Their sum.
+    Sum,
+    /// The share among the requests of all cycles together.
+    ShareOfRequests,
+    /// The share of the cycles in which something happened.
+    ShareOfCycles,
+}
+
 pub(super) const fn lower(name: &'static str, unit: &'static str) -> Quantity {
     Quantity { better: Better::Lower, ..descriptive(name, unit) }
 }
@@ -78,11 +99,18 @@ pub(super) const fn higher(name: &'static str, unit: &'static str) -> Quantity {
 
 /// Declares a descriptive quantity, for which neither direction is better.
 pub(super) const fn descriptive(name: &'static str, unit: &'static str) -> Quantity {
-    let better = Better::Neither;
-    let class = Class::Wall;
-    let kind = Kind::Other;
-    let form = Form::Value;
-    Quantity { name, unit, better, class, head: "", kind, form, is_ranked_in_parts: false, is_split: false }
+    Quantity {
+        name,
+        unit,
+        better: Better::Neither,
+        class: Class::Wall,
+        head: "",
+        kind: Kind::Other,
+        form: Form::Value,
+        combination: Combination::Median,
+        is_ranked_in_parts: false,
+        is_split: false,
+    }
 }
 
 impl Quantity {
@@ -110,6 +138,10 @@ impl Quantity {
 
     pub(super) const fn form(self, form: Form) -> Self {
         Quantity { form, ..self }
+    }
+
+    pub(super) const fn combined(self, combination: Combination) -> Self {
+        Quantity { combination, ..self }
     }
 
     pub(super) const fn ranked_in_parts(self) -> Self {

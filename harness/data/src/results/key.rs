@@ -7,7 +7,7 @@ use std::fmt;
 
 use consensus_bench_load::load_kind::LoadKind;
 
-use super::declared::Quantity;
+use super::declared::{Combination, Quantity};
 use super::{Knob, Metric, OF, OUTSIDE_STALLS};
 
 /// The identity of a metric. `Display` writes its name.
@@ -132,6 +132,15 @@ impl Key {
     /// Returns the variant of the quantity.
     pub fn variant(&self) -> Variant {
         self.fields.variant
+    }
+
+    /// Returns the way in which the values of an episode's cycles or seeds become this metric.
+    pub fn combination(&self) -> Combination {
+        match self.variant() {
+            Variant::Lowest => Combination::Minimum,
+            Variant::Highest => Combination::Maximum,
+            _ => self.quantity().combination,
+        }
     }
 
     /// Returns the benchmark setting that was doubled for this measurement.

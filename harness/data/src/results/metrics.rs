@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 
 use consensus_bench_load::generator::LatencyPart;
 
+use super::declared::Combination::{Maximum, Minimum, P90, ShareOfCycles, ShareOfRequests, Sum};
 use super::declared::Form::{Bracket, CyclePercentile, Floor, Percentile, Share};
 use super::declared::Kind::{Outage, Recovery, Requests, Resource, Response, Service, Stage, Traffic};
 use super::declared::{Quantity, descriptive, higher, lower};
@@ -164,11 +165,12 @@ declare! {
     pub const FAULTS;
 
     UNAVAILABILITY_NS = lower("unavailability_ns", "ns").kind(Outage).ranked_in_parts();
-    UNAVAILABILITY_NS_P90 = lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000));
-    AVAILABILITY_RATIO = higher("availability_ratio", "1").form(Share).head("served within the time-out");
-    ON_TIME_RATIO = higher("on_time_ratio", "1").form(Share).head("at most 100 ms late");
+    UNAVAILABILITY_NS_P90 = lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000)).combined(P90);
+    AVAILABILITY_RATIO =
+        higher("availability_ratio", "1").form(Share).head("served within the time-out").combined(ShareOfRequests);
+    ON_TIME_RATIO = higher("on_time_ratio", "1").form(Share).head("at most 100 ms late").combined(ShareOfRequests);
     GAP_BEFORE_NS = descriptive("gap_before_ns", "ns");
-    UNRECOVERED_NS = descriptive("unrecovered_ns", "ns");
+    UNRECOVERED_NS = descriptive("unrecovered_ns", "ns").combined(Minimum);
     FIRST_COMMIT_NS = lower("first_commit_ns", "ns").kind(Recovery);
     RECOVERED_NS = lower("recovered_ns", "ns").kind(Recovery);
     RESTART_NS = lower("restart_ns", "ns");
@@ -177,17 +179,17 @@ declare! {
     BACKLOG_DRAIN_NS = lower("backlog_drain_ns", "ns");
     RESPONSE_NS_P99_BEFORE = lower("response_ns_p99_before", "ns").kind(Response).form(CyclePercentile);
     RESPONSE_NS_P99_DURING = lower("response_ns_p99_during", "ns").kind(Response).form(CyclePercentile);
-    FAILED_REQUESTS = lower("failed_requests", "1").kind(Requests);
-    NEW_VIEWS = lower("new_views", "1");
-    COMMANDS_LOST = lower("commands_lost", "1");
+    FAILED_REQUESTS = lower("failed_requests", "1").kind(Requests).combined(Sum);
+    NEW_VIEWS = lower("new_views", "1").combined(Sum);
+    COMMANDS_LOST = lower("commands_lost", "1").combined(Sum);
     READS_UNAVAILABILITY_NS = lower("reads_unavailability_ns", "ns").kind(Outage).ranked_in_parts();
-    READS_FAILED_REQUESTS = lower("reads_failed_requests", "1").kind(Requests);
+    READS_FAILED_REQUESTS = lower("reads_failed_requests", "1").kind(Requests).combined(Sum);
     // Disk faults: shares of the cycles, and counts of the affected flushes.
-    REPLACED_SHARE = descriptive("replaced_share", "1").form(Share);
-    LEADER_ROTATES_SHARE = descriptive("leader_rotates_share", "1").form(Share);
-    STOPPED_SHARE = descriptive("stopped_share", "1").form(Share);
-    RESTART_NEEDED_SHARE = lower("restart_needed_share", "1").form(Share);
-    READS_ANSWERED_SHARE = descriptive("reads_answered_share", "1").form(Share);
+    REPLACED_SHARE = descriptive("replaced_share", "1").form(Share).combined(ShareOfCycles);
+    LEADER_ROTATES_SHARE = descriptive("leader_rotates_share", "1").form(Share).combined(ShareOfCycles);
+    STOPPED_SHARE = descriptive("stopped_share", "1").form(Share).combined(ShareOfCycles);
+    RESTART_NEEDED_SHARE = lower("restart_needed_share", "1").form(Share).combined(ShareOfCycles);
+    READS_ANSWERED_SHARE = descriptive("reads_answered_share", "1").form(Share).combined(ShareOfCycles);
     FLUSHES_HELD = descriptive("flushes_held", "1");
     FLUSHES_FAILED = descriptive("flushes_failed", "1");
     // Changes of members, and replicas that need a snapshot.
@@ -245,6 +247,8 @@ declare! {
     IDLE_MESSAGES_PER_S = lower("idle_messages_per_s", "1/s");
     MESSAGES_PER_CHANGE = lower("messages_per_change", "1");
     MESSAGES_PER_CHANGE_FLOOR = descriptive("messages_per_change_floor", "1").form(Floor);
+    // Only an open loop whose backlog keeps growing has this rise of its response times per time.
+    BACKLOG_GROWTH_SHARE = descriptive("backlog_growth_share", "1").form(Share);
     BUSIEST_CARD_IN_BYTES_PER_COMMIT = lower("busiest_card_in_bytes_per_commit", "bytes");
     BUSIEST_CARD_OUT_BYTES_PER_COMMIT = lower("busiest_card_out_bytes_per_commit", "bytes");
     BUSIEST_CARD_IN_SHARE = descriptive("busiest_card_in_share", "1").form(Share);
@@ -255,14 +259,15 @@ declare! {
     GROWTH_EXPONENT = lower("growth_exponent", "1").split();
     // Faults.
     CAUGHT_UP_NS = lower("caught_up_ns", "ns");
-    RESPONSE_NS_P99_AFTER = lower("response_ns_p99_after", "ns").kind(Response).form(CyclePercentile);
-    MESSAGES_PER_CYCLE = lower("messages_per_cycle", "1");
-    BYTES_PER_CYCLE = lower("bytes_per_cycle", "bytes");
-    MESSAGES_TO_DOWN = lower("messages_to_down", "1");
-    BYTES_TO_DOWN = lower("bytes_to_down", "bytes");
+    RESPONSE_NS_P99_AFTER =
+        lower("response_ns_p99_after", "ns").kind(Response).form(CyclePercentile).combined(Maximum);
+    MESSAGES_PER_CYCLE = lower("messages_per_cycle", "1").combined(Maximum);
+    BYTES_PER_CYCLE = lower("bytes_per_cycle", "bytes").combined(Maximum);
+    MESSAGES_TO_DOWN = lower("messages_to_down", "1").combined(Maximum);
+    BYTES_TO_DOWN = lower("bytes_to_down", "bytes").combined(Maximum);
     // A change of members that ends sooner leaves less time for commits, so fewer are not worse.
-    COMMITS_DURING = descriptive("commits_during", "1").kind(Requests);
-    RECOVERED_BEFORE_ITS_END = higher("recovered_before_its_end", "1");
+    COMMITS_DURING = descriptive("commits_during", "1").kind(Requests).combined(Sum);
+    RECOVERED_BEFORE_ITS_END = higher("recovered_before_its_end", "1").combined(Sum);
     // Dissemination of updates.
     SPREAD_50_NS_P50 = lower("spread_50_ns_p50", "ns").form(Percentile(5_000));
     SPREAD_50_NS_P99 = lower("spread_50_ns_p99", "ns").form(Percentile(9_900));
