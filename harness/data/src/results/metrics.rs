@@ -99,6 +99,8 @@ declare! {
     AGED_BY_COMMANDS = descriptive("aged_by_commands", "1");
     HARNESS_CPU_NS_PER_COMMIT = descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class();
     FIXED_COMPUTATION_NS = descriptive("fixed_computation_ns", "ns").form(Bracket);
+    // The rate that follows from the clients' waits. Only a closed loop that was too short for its slowest answers has it.
+    IMPLIED_PER_S = descriptive("implied_per_s", "1/s");
     // Fixed work.
     FIXED_COMMANDS = descriptive("fixed_commands", "1").head("commands");
     FEWER_CLIENTS_PER_S = higher("fewer_clients_per_s", "1/s");
