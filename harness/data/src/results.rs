@@ -54,7 +54,7 @@ pub use ranking::{
 pub use resources::{Bottleneck, MemoryLevel, Resource, ResourceSample, ResourceUse, Severity};
 pub use row::{
     Build, CycleRecord, Demand, EpisodeRecord, Features, Moment, Record, Refused, RowOfRun, RunResults,
-    ScenarioResult, Strike, joined,
+    ScenarioResult, Strike, System, client_placement_of, joined,
 };
 pub use scalability::{Estimate, NotFitted, Scalability, ScalabilityCell, UslFit};
 pub use throughput::{CurvePoint, Knee, KneeLimit, ThroughputSummary};

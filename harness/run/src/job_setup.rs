@@ -1,11 +1,12 @@
 //! Derives from a job what its runner needs: the settings and the timing in force, the launch, and the empty row.
 
 use crate::job::Job;
+use crate::place::{is_external, is_server};
 use crate::runner::RunError;
 use crate::safety::Registers;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{ClusterQuorums, Metric, Outcome, Safety, TimingUsed};
-use consensus_bench_data::results::{Record, ScenarioResult};
+use consensus_bench_data::results::{Record, ScenarioResult, System};
 use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_data::topology::{self, Topology};
 use consensus_bench_load::command_maker::CommandMaker;
@@ -132,6 +133,21 @@ impl Job {
         crate::real_time::phases::limit(self)
     }
 
+    /// Returns the kind of system that the job measures.
+    pub fn system(&self) -> System {
+        if is_external(&*self.protocol) {
+            System::RunningCluster
+        } else if is_server(&*self.protocol) {
+            System::Server
+        } else if self.protocol.is_program() {
+            System::Program
+        } else if self.scenario.placement.place.is_some() {
+            System::Processes
+        } else {
+            System::Library
+        }
+    }
+
     /// Returns the empty result from which a run starts.
     pub fn blank(&self) -> ScenarioResult {
         let descriptor = self.protocol.descriptor();
@@ -140,6 +156,7 @@ impl Job {
             protocol: self.name.clone(),
             implementation: implementation.into(),
             family: family.name().into(),
+            system: self.system(),
             promise: crate::reading::effective_promise(&*self.protocol, &self.settings).into(),
             commit_means: commit_means.into(),
             quorums: ClusterQuorums::of(&descriptor, &self.settings, self.scenario.sizes()),

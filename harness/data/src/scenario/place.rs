@@ -25,6 +25,11 @@ impl Place {
     /// All places.
     pub const ALL: [Place; 4] = [Place::Processes, Place::Ssh, Place::Slurm, Place::Kubernetes];
 
+    /// Returns whether the replicas run on other hosts.
+    pub fn has_hosts(self) -> bool {
+        self != Place::Processes
+    }
+
     pub(crate) fn name(self) -> &'static str {
         match self {
             Place::Processes => "processes",

@@ -9,6 +9,7 @@ pub(crate) mod failure;
 mod metric_names;
 mod plans;
 mod results;
+mod system;
 mod upgrade;
 mod work;
 

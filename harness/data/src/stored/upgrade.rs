@@ -3,15 +3,17 @@
 
 use super::episodes::reconstruct_work;
 use super::failure::served_nothing;
+use super::system::system_of;
 use crate::results::{Ranking, RunResults, ScenarioResult};
 use crate::scenario::Place;
 use crate::scenario::place::PLACE_SEPARATOR;
 
 impl ScenarioResult {
-    /// Infers the place, the work and the kind of failure, which a stored row does not state.
+    /// Infers the place, the system, the work and the kind of failure, which a stored row may not state.
     #[doc(hidden)]
     pub fn upgraded(mut self) -> ScenarioResult {
         self.scenario.placement.place = place_in_name(&self.protocol);
+        self.system = system_of(&self);
         self.served_nothing = served_nothing(&self.outcome);
         self.scenario.work = reconstruct_work(&self);
         self

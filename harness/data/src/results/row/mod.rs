@@ -3,6 +3,7 @@
 mod features;
 mod record;
 mod run;
+mod system;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 pub use features::Features;
 pub use record::{CycleRecord, Demand, EpisodeRecord, Moment, Record, Strike, joined};
 pub use run::{Build, Refused, RowOfRun, RunResults};
+pub use system::{System, client_placement_of};
 
 use crate::results::headline::named;
 use crate::results::{
@@ -34,6 +36,9 @@ pub struct ScenarioResult {
     pub implementation: String,
     /// The protocol's family, which groups protocols by design.
     pub family: String,
+    /// The kind of system that was measured. For older results it is inferred.
+    #[serde(default)]
+    pub system: System,
     /// The guarantee that clients get. Only rows with the same guarantee are ranked against each other. Empty in older
     /// results.
     #[serde(default)]
@@ -146,6 +151,23 @@ impl ScenarioResult {
         self.conduct = None;
         self.exact = None;
         self.faults.iter_mut().for_each(|fault| fault.metrics.clear());
+    }
+
+    /// Removes the metrics that do not [exist](crate::metric::Quantity::exists_for) for the row's system.
+    pub fn remove_absent_metrics(&mut self) {
+        let system = self.system;
+        self.retain_metrics(|metric| metric.key.quantity().exists_for(system));
+    }
+
+    /// Keeps only some metrics, in the row and in its phases and faults.
+    pub fn retain_metrics(&mut self, keeps: impl Fn(&Metric) -> bool) {
+        self.metrics.retain(&keeps);
+        for phase in &mut self.phases {
+            phase.metrics.retain(&keeps);
+        }
+        for fault in &mut self.faults {
+            fault.metrics.retain(&keeps);
+        }
     }
 
     /// Returns the number of acknowledged commands that were lost or applied twice under faults. Returns `None` if no
