@@ -3,7 +3,7 @@
 
 use consensus_bench_load::quantity::{in_unit, share};
 
-use super::{Better, Class};
+use super::{Better, Class, System};
 
 /// The properties that all values of one quantity share.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -28,7 +28,20 @@ pub struct Quantity {
     pub is_ranked_in_parts: bool,
     /// Whether it has a value for each of several subjects.
     pub is_split: bool,
+    /// The systems for which it exists. The rows of other systems do not have it.
+    pub systems: &'static [System],
 }
+
+/// The system whose threads and heap are those of the benchmark's process.
+pub(super) const IN_PROCESS: &[System] = &[System::Library];
+/// The systems whose replicas, or the links and logs of their program, share the cluster's thread.
+pub(super) const ON_CLUSTER_THREAD: &[System] = &[System::Library, System::Program];
+/// The systems whose replicas use the contract's network and log, which count and time all that they do.
+pub(super) const INSTRUMENTED: &[System] = &[System::Library, System::Program, System::Processes];
+/// The systems whose processes are sampled while they run.
+pub(super) const SAMPLED: &[System] = &[System::Library, System::Processes, System::Server];
+/// The systems that the benchmark starts, and so can observe from outside.
+pub(super) const STARTED: &[System] = &[System::Library, System::Program, System::Processes, System::Server];
 
 /// A category of quantities that some code treats alike.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,6 +123,7 @@ pub(super) const fn descriptive(name: &'static str, unit: &'static str) -> Quant
         combination: Combination::Median,
         is_ranked_in_parts: false,
         is_split: false,
+        systems: &System::ALL,
     }
 }
 
@@ -122,6 +136,15 @@ impl Quantity {
     /// Formats a value for display: a share in per cent, and any other value in `unit`.
     pub fn text(&self, value: f64, unit: &str) -> String {
         if self.form == Form::Share { share(value) } else { in_unit(value, unit) }
+    }
+
+    /// Returns whether the rows of a system can have this quantity.
+    pub fn exists_for(&self, system: System) -> bool {
+        self.systems.contains(&system)
+    }
+
+    pub(super) const fn only(self, systems: &'static [System]) -> Self {
+        Quantity { systems, ..self }
     }
 
     pub(super) const fn cpu_class(self) -> Self {

@@ -9,6 +9,7 @@ use consensus_bench_load::generator::LatencyPart;
 use super::declared::Combination::{Maximum, Minimum, P90, ShareOfCycles, ShareOfRequests, Sum};
 use super::declared::Form::{Bracket, CyclePercentile, Floor, Percentile, Share};
 use super::declared::Kind::{Outage, Recovery, Requests, Resource, Response, Service, Stage, Traffic};
+use super::declared::{IN_PROCESS, INSTRUMENTED, ON_CLUSTER_THREAD, SAMPLED, STARTED};
 use super::declared::{Quantity, descriptive, higher, lower};
 use super::key::{Key, Variant};
 
@@ -52,43 +53,44 @@ declare! {
     SERVICE_NS_P50 = lower("service_ns_p50", "ns").kind(Service).form(Percentile(5_000));
     SERVICE_NS_P99 = lower("service_ns_p99", "ns").kind(Service).form(Percentile(9_900));
     QUEUE_DELAY_NS_P99 = lower("queue_delay_ns_p99", "ns").form(Percentile(9_900));
-    SUBMISSION_NS_MEAN = lower("submission_ns_mean", "ns").kind(Stage);
-    SUBMISSION_NS_P50 = lower("submission_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
-    SUBMISSION_NS_P99 = lower("submission_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
-    REPLICATION_NS_MEAN = lower("replication_ns_mean", "ns").kind(Stage);
-    REPLICATION_NS_P50 = lower("replication_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
-    REPLICATION_NS_P99 = lower("replication_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
-    QUORUM_WAIT_NS_MEAN = lower("quorum_wait_ns_mean", "ns").kind(Stage);
-    QUORUM_WAIT_NS_P50 = lower("quorum_wait_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
-    QUORUM_WAIT_NS_P99 = lower("quorum_wait_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
-    CONSENSUS_NS_MEAN = lower("consensus_ns_mean", "ns");
-    FSYNC_NS_MEAN = lower("fsync_ns_mean", "ns").kind(Stage);
-    FSYNC_NS_P50 = lower("fsync_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
-    FSYNC_NS_P99 = lower("fsync_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
-    APPLICATION_NS_MEAN = lower("application_ns_mean", "ns").kind(Stage);
-    APPLICATION_NS_P50 = lower("application_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
-    APPLICATION_NS_P99 = lower("application_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
-    ANSWER_NS_MEAN = lower("answer_ns_mean", "ns").kind(Stage);
-    ANSWER_NS_P50 = lower("answer_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
-    ANSWER_NS_P99 = lower("answer_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
+    SUBMISSION_NS_MEAN = lower("submission_ns_mean", "ns").kind(Stage).only(INSTRUMENTED);
+    SUBMISSION_NS_P50 = lower("submission_ns_p50", "ns").kind(Stage).form(Percentile(5_000)).only(INSTRUMENTED);
+    SUBMISSION_NS_P99 = lower("submission_ns_p99", "ns").kind(Stage).form(Percentile(9_900)).only(INSTRUMENTED);
+    REPLICATION_NS_MEAN = lower("replication_ns_mean", "ns").kind(Stage).only(INSTRUMENTED);
+    REPLICATION_NS_P50 = lower("replication_ns_p50", "ns").kind(Stage).form(Percentile(5_000)).only(INSTRUMENTED);
+    REPLICATION_NS_P99 = lower("replication_ns_p99", "ns").kind(Stage).form(Percentile(9_900)).only(INSTRUMENTED);
+    QUORUM_WAIT_NS_MEAN = lower("quorum_wait_ns_mean", "ns").kind(Stage).only(INSTRUMENTED);
+    QUORUM_WAIT_NS_P50 = lower("quorum_wait_ns_p50", "ns").kind(Stage).form(Percentile(5_000)).only(INSTRUMENTED);
+    QUORUM_WAIT_NS_P99 = lower("quorum_wait_ns_p99", "ns").kind(Stage).form(Percentile(9_900)).only(INSTRUMENTED);
+    CONSENSUS_NS_MEAN = lower("consensus_ns_mean", "ns").only(INSTRUMENTED);
+    FSYNC_NS_MEAN = lower("fsync_ns_mean", "ns").kind(Stage).only(INSTRUMENTED);
+    FSYNC_NS_P50 = lower("fsync_ns_p50", "ns").kind(Stage).form(Percentile(5_000)).only(INSTRUMENTED);
+    FSYNC_NS_P99 = lower("fsync_ns_p99", "ns").kind(Stage).form(Percentile(9_900)).only(INSTRUMENTED);
+    APPLICATION_NS_MEAN = lower("application_ns_mean", "ns").kind(Stage).only(INSTRUMENTED);
+    APPLICATION_NS_P50 = lower("application_ns_p50", "ns").kind(Stage).form(Percentile(5_000)).only(INSTRUMENTED);
+    APPLICATION_NS_P99 = lower("application_ns_p99", "ns").kind(Stage).form(Percentile(9_900)).only(INSTRUMENTED);
+    ANSWER_NS_MEAN = lower("answer_ns_mean", "ns").kind(Stage).only(INSTRUMENTED);
+    ANSWER_NS_P50 = lower("answer_ns_p50", "ns").kind(Stage).form(Percentile(5_000)).only(INSTRUMENTED);
+    ANSWER_NS_P99 = lower("answer_ns_p99", "ns").kind(Stage).form(Percentile(9_900)).only(INSTRUMENTED);
     // Costs per commit.
-    CPU_NS_PER_COMMIT = lower("cpu_ns_per_commit", "ns").kind(Resource).cpu_class().head("CPU/commit");
-    MESSAGES_PER_COMMIT = lower("messages_per_commit", "1").kind(Traffic).head("messages/commit");
-    CONTROL_MESSAGES_PER_COMMIT = lower("control_messages_per_commit", "1").kind(Traffic);
-    BYTES_PER_COMMIT = lower("bytes_per_commit", "bytes").kind(Traffic).head("bytes/commit");
-    SYNCS_PER_COMMIT = lower("syncs_per_commit", "1").kind(Traffic);
-    LOG_BYTES_PER_COMMIT = lower("log_bytes_per_commit", "bytes").kind(Traffic).head("log bytes/commit");
-    ALLOCATIONS_PER_COMMIT = lower("allocations_per_commit", "1").head("allocations/commit");
-    ALLOCATED_BYTES_PER_COMMIT = lower("allocated_bytes_per_commit", "bytes");
-    COMMANDS_PER_PROPOSAL = descriptive("commands_per_proposal", "1").kind(Traffic);
-    MESSAGES_PER_WAKE_UP = descriptive("messages_per_wake_up", "1");
-    HEARTBEATS_PER_S = descriptive("heartbeats_per_s", "1/s");
+    CPU_NS_PER_COMMIT = lower("cpu_ns_per_commit", "ns").kind(Resource).cpu_class().head("CPU/commit").only(STARTED);
+    MESSAGES_PER_COMMIT = lower("messages_per_commit", "1").kind(Traffic).head("messages/commit").only(INSTRUMENTED);
+    CONTROL_MESSAGES_PER_COMMIT = lower("control_messages_per_commit", "1").kind(Traffic).only(INSTRUMENTED);
+    BYTES_PER_COMMIT = lower("bytes_per_commit", "bytes").kind(Traffic).head("bytes/commit").only(STARTED);
+    SYNCS_PER_COMMIT = lower("syncs_per_commit", "1").kind(Traffic).only(STARTED);
+    LOG_BYTES_PER_COMMIT =
+        lower("log_bytes_per_commit", "bytes").kind(Traffic).head("log bytes/commit").only(INSTRUMENTED);
+    ALLOCATIONS_PER_COMMIT = lower("allocations_per_commit", "1").head("allocations/commit").only(IN_PROCESS);
+    ALLOCATED_BYTES_PER_COMMIT = lower("allocated_bytes_per_commit", "bytes").only(IN_PROCESS);
+    COMMANDS_PER_PROPOSAL = descriptive("commands_per_proposal", "1").kind(Traffic).only(INSTRUMENTED);
+    MESSAGES_PER_WAKE_UP = descriptive("messages_per_wake_up", "1").only(INSTRUMENTED);
+    HEARTBEATS_PER_S = descriptive("heartbeats_per_s", "1/s").only(INSTRUMENTED);
     // Sustainable rates and breaking points.
     SUSTAINABLE_PER_S = higher("sustainable_per_s", "1/s").head("sustained");
     SUSTAINED_FOR_NS = descriptive("sustained_for_ns", "ns").head("for");
     SATURATED_CPU_NS_PER_COMMIT =
-        lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).cpu_class().head("CPU/commit");
-    CURVE_CPU_NS_PER_COMMIT = descriptive("curve_cpu_ns_per_commit", "ns").cpu_class();
+        lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).cpu_class().head("CPU/commit").only(STARTED);
+    CURVE_CPU_NS_PER_COMMIT = descriptive("curve_cpu_ns_per_commit", "ns").cpu_class().only(STARTED);
     MAXIMUM_PER_S = higher("maximum_per_s", "1/s");
     OPTIMAL_PER_S = higher("optimal_per_s", "1/s");
     BREAKING_POINT_PER_S = higher("breaking_point_per_s", "1/s").form(Bracket);
@@ -97,7 +99,8 @@ declare! {
     ESTIMATED_CAPACITY_PER_S = descriptive("estimated_capacity_per_s", "1/s");
     // Only results of earlier versions have this age, from which they corrected the highest rate.
     AGED_BY_COMMANDS = descriptive("aged_by_commands", "1");
-    HARNESS_CPU_NS_PER_COMMIT = descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class();
+    HARNESS_CPU_NS_PER_COMMIT =
+        descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class().only(IN_PROCESS);
     FIXED_COMPUTATION_NS = descriptive("fixed_computation_ns", "ns").form(Bracket);
     // The rate that follows from the clients' waits. Only a closed loop that was too short for its slowest answers has it.
     IMPLIED_PER_S = descriptive("implied_per_s", "1/s");
@@ -118,7 +121,7 @@ declare! {
     ACHIEVED_OVER_OFFERED = descriptive("achieved_over_offered", "1").form(Share);
     LATENESS_NS_P99 = descriptive("lateness_ns_p99", "ns").form(Percentile(9_900));
     GENERATOR_CPU_NS_PER_REQUEST = descriptive("generator_cpu_ns_per_request", "ns").kind(Resource).cpu_class();
-    SPIN_CPU_NS_PER_REQUEST = descriptive("spin_cpu_ns_per_request", "ns").kind(Resource).cpu_class();
+    SPIN_CPU_NS_PER_REQUEST = descriptive("spin_cpu_ns_per_request", "ns").kind(Resource).cpu_class().only(IN_PROCESS);
     RUN_DELAY_RATIO = descriptive("run_delay_ratio", "1").form(Share);
     STALLED_SHARE = descriptive("stalled_share", "1").form(Share);
     THROTTLED_SHARE = descriptive("throttled_share", "1").form(Share);
@@ -126,10 +129,11 @@ declare! {
     ELECTION_WINDOW_NS_MIN = descriptive("election_window_ns_min", "ns");
     ELECTION_WINDOW_NS_MAX = descriptive("election_window_ns_max", "ns");
     // The machine.
-    CPU_PROCESS_CORES = descriptive("cpu_process_cores", "cores").kind(Resource).cpu_class();
+    CPU_PROCESS_CORES = descriptive("cpu_process_cores", "cores").kind(Resource).cpu_class().only(SAMPLED);
     CPU_MACHINE_SHARE = descriptive("cpu_machine_share", "1").kind(Resource).form(Share).cpu_class();
-    CPU_CLUSTER_SHARE = descriptive("cpu_cluster_share", "1").kind(Resource).form(Share).cpu_class();
-    CLUSTER_THREAD_CORES = descriptive("cluster_thread_cores", "cores").kind(Resource).cpu_class();
+    CPU_CLUSTER_SHARE = descriptive("cpu_cluster_share", "1").kind(Resource).form(Share).cpu_class().only(STARTED);
+    CLUSTER_THREAD_CORES =
+        descriptive("cluster_thread_cores", "cores").kind(Resource).cpu_class().only(ON_CLUSTER_THREAD);
     GENERATOR_THREAD_CORES = descriptive("generator_thread_cores", "cores").kind(Resource).cpu_class();
     SAMPLER_THREAD_CORES = descriptive("sampler_thread_cores", "cores").kind(Resource).cpu_class();
     BUSY_CORES = descriptive("busy_cores", "cores").kind(Resource).cpu_class();
@@ -138,18 +142,18 @@ declare! {
     CPU_PRESSURE_SHARE = descriptive("cpu_pressure_share", "1").kind(Resource).form(Share);
     IO_PRESSURE_SHARE = descriptive("io_pressure_share", "1").kind(Resource).form(Share);
     MEMORY_PRESSURE_SHARE = descriptive("memory_pressure_share", "1").kind(Resource).form(Share);
-    OWN_HEAP_BYTES = lower("own_heap_bytes", "bytes").kind(Resource).head("memory");
-    RSS_BYTES_MAX = lower("rss_bytes_max", "bytes").kind(Resource).head("resident memory");
-    RSS_BYTES_ADDED = descriptive("rss_bytes_added", "bytes").kind(Resource);
-    HEAP_LIVE_BYTES_MAX = lower("heap_live_bytes_max", "bytes").kind(Resource);
+    OWN_HEAP_BYTES = lower("own_heap_bytes", "bytes").kind(Resource).head("memory").only(IN_PROCESS);
+    RSS_BYTES_MAX = lower("rss_bytes_max", "bytes").kind(Resource).head("resident memory").only(SAMPLED);
+    RSS_BYTES_ADDED = descriptive("rss_bytes_added", "bytes").kind(Resource).only(IN_PROCESS);
+    HEAP_LIVE_BYTES_MAX = lower("heap_live_bytes_max", "bytes").kind(Resource).only(IN_PROCESS);
     MEMORY_USED_BYTES_MAX = lower("memory_used_bytes_max", "bytes").kind(Resource);
-    MEMORY_GROWTH_BYTES_PER_S = lower("memory_growth_bytes_per_s", "bytes/s").kind(Resource);
-    OS_NETWORK_BYTES_PER_S = descriptive("os_network_bytes_per_s", "bytes/s");
-    TRANSPORT_BYTES_PER_S = descriptive("transport_bytes_per_s", "bytes/s");
-    TRANSPORT_MESSAGES_PER_S = descriptive("transport_messages_per_s", "1/s");
-    LOG_BYTES_PER_S = descriptive("log_bytes_per_s", "bytes/s");
-    SYNCS_PER_S = descriptive("syncs_per_s", "1/s");
-    STORAGE_WRITE_BYTES_PER_S = descriptive("storage_write_bytes_per_s", "bytes/s");
+    MEMORY_GROWTH_BYTES_PER_S = lower("memory_growth_bytes_per_s", "bytes/s").kind(Resource).only(SAMPLED);
+    OS_NETWORK_BYTES_PER_S = descriptive("os_network_bytes_per_s", "bytes/s").only(SAMPLED);
+    TRANSPORT_BYTES_PER_S = descriptive("transport_bytes_per_s", "bytes/s").only(STARTED);
+    TRANSPORT_MESSAGES_PER_S = descriptive("transport_messages_per_s", "1/s").only(INSTRUMENTED);
+    LOG_BYTES_PER_S = descriptive("log_bytes_per_s", "bytes/s").only(INSTRUMENTED);
+    SYNCS_PER_S = descriptive("syncs_per_s", "1/s").only(STARTED);
+    STORAGE_WRITE_BYTES_PER_S = descriptive("storage_write_bytes_per_s", "bytes/s").only(SAMPLED);
     // Several hosts.
     CORES = descriptive("cores", "cores").kind(Resource);
     HOST_ROUND_TRIP_NS = descriptive("host_round_trip_ns", "ns").form(Bracket);
@@ -158,7 +162,7 @@ declare! {
     LINKS_BY_KERNEL = descriptive("links_by_kernel", "1");
     GENERATORS = descriptive("generators", "1");
     GENERATOR_CLOCK_ERROR_NS = descriptive("generator_clock_error_ns", "ns");
-    // Replica programs.
+    // Only results of earlier versions have this mark of a replica program.
     THROUGH_PIPE = descriptive("through_pipe", "1");
 }
 
@@ -205,13 +209,13 @@ declare! {
     /// The metrics of many groups in one process. In results they are prefixed with the number of groups.
     pub const GROUPS;
 
-    HEAP_BYTES_PER_GROUP = lower("heap_bytes_per_group", "bytes").kind(Resource);
-    RESIDENT_BYTES_PER_GROUP = lower("resident_bytes_per_group", "bytes").kind(Resource);
-    IDLE_CPU_NS_PER_GROUP_AND_S = lower("idle_cpu_ns_per_group_and_s", "ns").kind(Resource).cpu_class();
-    BUSY_RESPONSE_NS_P50 = lower("busy_response_ns_p50", "ns").kind(Response).form(Percentile(5_000));
-    BUSY_RESPONSE_NS_P99 = lower("busy_response_ns_p99", "ns").kind(Response).form(Percentile(9_900));
-    IDLE_RESPONSE_NS_P50 = lower("idle_response_ns_p50", "ns").kind(Response).form(Percentile(5_000));
-    IDLE_RESPONSE_NS_P99 = lower("idle_response_ns_p99", "ns").kind(Response).form(Percentile(9_900));
+    HEAP_BYTES_PER_GROUP = lower("heap_bytes_per_group", "bytes").kind(Resource).only(IN_PROCESS);
+    RESIDENT_BYTES_PER_GROUP = lower("resident_bytes_per_group", "bytes").kind(Resource).only(IN_PROCESS);
+    IDLE_CPU_NS_PER_GROUP_AND_S = lower("idle_cpu_ns_per_group_and_s", "ns").kind(Resource).cpu_class().only(IN_PROCESS);
+    BUSY_RESPONSE_NS_P50 = lower("busy_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).only(IN_PROCESS);
+    BUSY_RESPONSE_NS_P99 = lower("busy_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).only(IN_PROCESS);
+    IDLE_RESPONSE_NS_P50 = lower("idle_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).only(IN_PROCESS);
+    IDLE_RESPONSE_NS_P99 = lower("idle_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).only(IN_PROCESS);
 }
 
 declare! {
