@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use consensus_bench::bench::BenchArgs;
-use consensus_bench_load::generator::ClosedLoop;
+use consensus_bench_load::command_maker::CommandMaker;
+use consensus_bench_load::generator::{BlockShape, ClosedLoop};
+use consensus_bench_load::ledger::Times;
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::exit::{EXIT_OK, final_code};
 use consensus_bench_process::output::say;
@@ -155,15 +157,19 @@ fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> anyh
     spec.storage = StorageSpec::Wal { folder: folder.path().into() };
     spec.settings = spec.settings.or(&CONNECTIONS, MANY_CLIENTS as f64);
     let (cluster, addresses) = runtime.block_on(server.launch_in_the_open(spec))?;
-    let ours =
-        ClosedLoop::new(cluster.clone(), runtime.handle().clone(), PAYLOAD.len(), CLIENT_TIMEOUT, None);
+    let ours = ClosedLoop::new(
+        cluster.clone(),
+        runtime.handle().clone(),
+        CommandMaker::plain(PAYLOAD.len()),
+        CLIENT_TIMEOUT,
+    );
     let measure = |(clients, commands): (usize, u64)| {
         let mut of_ours = Vec::new();
         let mut of_tool = Vec::new();
         for _ in 0..ROUNDS {
-            let (took, each) = runtime.block_on(ours.timed_round(clients, commands, CLIENT_TIMEOUT))?;
-            let median_ms = each.summary(took.as_nanos() as u64).p50_ns / 1e6;
-            of_ours.push(Speed { per_s: commands as f64 / took.as_secs_f64(), median_ms });
+            let block = runtime.block_on(ours.measure(BlockShape::round(clients, commands)))?;
+            let median_ms = block.requests.response.quantile(0.5) / 1e6;
+            of_ours.push(Speed { per_s: block.throughput_per_s(), median_ms });
             of_tool.push(run_tool(tool, &*cluster, &addresses, clients, commands)?);
         }
         anyhow::Ok([median_speed(&of_ours), median_speed(&of_tool)])

@@ -141,7 +141,7 @@ pub struct LifeRequest {
 
 /// The version of the harness's own costs. It must rise with every change that makes the driver, the clients or the simulator
 /// noticeably cheaper or dearer, or that counts other requests, so that comparisons do not take that for a change of the library.
-pub const HARNESS_VERSION: u32 = 3;
+pub const HARNESS_VERSION: u32 = 4;
 
 /// A request to run workloads.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -16,6 +16,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::ledger::{Tally, Times};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::quantity::{self, in_unit};
+use hdrhistogram::Histogram;
 use protocol_core::{Cluster, LaunchError, Order};
 use tokio::task::JoinError;
 
@@ -32,8 +33,12 @@ pub(crate) const IDLE_DURATION: Duration = Duration::from_secs(2);
 /// The busy group receives commands until it has had `MAX_BUSY_COMMANDS` of them, or for the time `MAX_BUSY_DURATION`.
 pub(crate) const MAX_BUSY_COMMANDS: u64 = 20_000;
 pub(crate) const MAX_BUSY_DURATION: Duration = Duration::from_secs(2);
-/// The number of idle groups that each get a command meanwhile, one after the other.
+/// The fewest commands between two looks at these limits.
+const BUSY_ROUND_COMMANDS: u64 = 16;
+/// The number of idle groups that each get a command meanwhile, one after the other. The busy group goes on until they have.
 const PROBED_IDLE_GROUPS: usize = 200;
+/// The number of them that are probed even if that takes longer than `MAX_BUSY_DURATION`.
+const FEWEST_PROBED_GROUPS: usize = 20;
 /// The number of groups from which the memory of all groups is estimated.
 const SAMPLE_GROUPS: usize = 20;
 /// The share of the free memory that the groups may use.
@@ -170,23 +175,16 @@ impl<'a> Groups<'a> {
         for cluster in &clusters[known..] {
             let runtime = host.runtime().clone();
             let maker = job.command_maker()?;
-            loops.push(Arc::new(ClosedLoop::of_workload(
-                cluster.clone(),
-                runtime,
-                maker,
-                job.scenario.timeout(),
-            )));
+            loops.push(Arc::new(ClosedLoop::new(cluster.clone(), runtime, maker, job.scenario.timeout())));
         }
         // A cluster that can't answer within the time-out shows that in the first group.
         let limit = if known == 0 { job.limits.start } else { STEP_TIMEOUT };
         let first = |clients: &Arc<ClosedLoop>| {
             let clients = clients.clone();
-            async move { clients.round(1, 1, limit).await }
+            async move { clients.commit(1, 1, limit).await }
         };
         let firsts = all_at_once(loops[known..].iter().map(first).collect());
-        host.call("first commands", STEP_TIMEOUT, firsts)?
-            .into_iter()
-            .try_for_each(|ended| ended.map(drop))?;
+        host.call("first commands", STEP_TIMEOUT, firsts)?.into_iter().collect::<Result<(), _>>()?;
         Ok(())
     }
 
@@ -358,37 +356,43 @@ fn measure_idle_cores() -> Option<f64> {
     Some(spent.process_ns as f64 / started.elapsed().as_nanos() as f64)
 }
 
-/// Sends one command to each group in turn, and returns their tally.
-async fn send_one_to_each(loops: Vec<Arc<ClosedLoop>>) -> Result<Tally, ClosedLoopError> {
-    let mut requests = Tally::default();
-    for clients in loops {
-        requests.append(clients.timed_round(1, 1, STEP_TIMEOUT).await?.1);
-    }
-    Ok(requests)
-}
-
 /// Loads the first group while sending commands to some of the others. Returns the tallies of the busy group and of
 /// the idle groups.
 async fn run_busy_and_idle(
     loops: Vec<Arc<ClosedLoop>>,
     clients: usize,
-) -> Result<(Tally, Tally), ClosedLoopError> {
-    let others = loops.iter().skip(1).take(PROBED_IDLE_GROUPS).cloned().collect();
+) -> Result<(Tally<Histogram<u64>>, Tally<Histogram<u64>>), ClosedLoopError> {
+    let started = Instant::now();
+    let burst = clients as u64;
+    let round = burst.max(BUSY_ROUND_COMMANDS);
+    let running = loops[0].start(clients, burst, round, usize::MAX);
+
     let busy = async {
-        let started = Instant::now();
-        let mut requests = Tally::default();
-        while requests.counts.answered < MAX_BUSY_COMMANDS && started.elapsed() < MAX_BUSY_DURATION {
-            // The rounds double in size, so that a slow protocol ends as soon as a fast protocol.
-            let commands = requests.counts.answered.max(clients as u64);
-            requests.append(loops[0].timed_round(clients, commands, STEP_TIMEOUT).await?.1);
+        let mut committed = 0;
+        while committed < MAX_BUSY_COMMANDS && started.elapsed() < MAX_BUSY_DURATION {
+            committed += round * running.next_rounds(STEP_TIMEOUT).await?.len() as u64;
+        }
+        Ok(())
+    };
+    let idle = async {
+        let mut requests = loops[0].empty_tally();
+        for (probed, group) in loops.iter().skip(1).take(PROBED_IDLE_GROUPS).enumerate() {
+            if probed >= FEWEST_PROBED_GROUPS && started.elapsed() >= MAX_BUSY_DURATION {
+                break;
+            }
+            requests = group.commit_timed(1, STEP_TIMEOUT, requests).await?;
         }
         Ok(requests)
     };
-    tokio::try_join!(busy, send_one_to_each(others))
+    let ((), idle) = tokio::try_join!(busy, idle)?;
+
+    let busy = running.take_requests().await;
+    running.stop().await;
+    Ok((busy, idle))
 }
 
 /// Returns the median and the 99th percentile.
-fn percentiles([p50, p99]: [&Key; 2], requests: &Tally) -> Vec<Metric> {
+fn percentiles([p50, p99]: [&Key; 2], requests: &Tally<Histogram<u64>>) -> Vec<Metric> {
     let at = |(key, quantile)| {
         Metric::measured(key, requests.response.quantile(quantile), None, requests.counts.due)
     };

@@ -22,7 +22,7 @@ use consensus_bench_load::machine::thread_id;
 /// The usual time limit for stopping. A cluster that asks for longer has cleanup to do.
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that any cluster operation may still take after Ctrl-C.
-const INTERRUPT_GRACE: Duration = Duration::from_millis(1_300);
+pub(crate) const INTERRUPT_GRACE: Duration = Duration::from_millis(1_300);
 
 /// The reason why an operation on a cluster failed.
 #[derive(Debug, Error)]

@@ -48,7 +48,7 @@ pub use real_time::block;
 pub use real_time::capacity::estimate as estimate_capacity;
 pub use real_time::open::{OpenClients, OpenLoad, check_tracker};
 pub use real_time::own_memory::{MemoryPart, OwnMemory, heap_after};
-pub use real_time::{ClosedStage, GeneratorPart, RunningLoad, Stage};
+pub use real_time::{ClosedStage, GeneratorPart, RunningClients, RunningLoad, Stage};
 pub use virtual_time::flushes::count_flushes;
 pub use virtual_time::timed::{TimedCluster, TimedLoop};
 pub use virtual_time::{

@@ -9,11 +9,14 @@ use std::time::{Duration, SystemTime};
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::ledger::Counts;
 use consensus_bench_load::progress::{StepLine, Steps};
+use consensus_bench_load::quantity;
 use consensus_bench_process::exit::{EXIT_UNSAFE, final_code, print_violations};
-use consensus_bench_process::output::{say, write_stderr};
+use consensus_bench_process::output::{note, say, write_stderr};
 use consensus_bench_run::ClosedStage;
 use consensus_bench_run::CoreUse;
+use consensus_bench_run::block::BlockShape;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::job::Limits;
 use consensus_bench_run::measured_part::measured_part;
@@ -35,8 +38,6 @@ use crate::session::Session;
 /// The default times of Criterion's benchmarks. They are short, because a closed loop repeats thousands of times per sample.
 pub(super) const WARM_UP_TIME: Duration = Duration::from_millis(300);
 pub(super) const MEASUREMENT_TIME: Duration = Duration::from_secs(1);
-/// The time that one sample may take before the cluster counts as hung.
-pub(super) const SAMPLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of commands in the round that checks the cluster before Criterion times it.
 const PROBE_COMMANDS: u64 = 100;
 
@@ -126,6 +127,7 @@ impl ClosedLoops<'_> {
         let mut without = Vec::new();
         let mut reading = BTreeSet::new();
         let mut disturbed = Vec::new();
+        let mut failures = Vec::new();
         for protocol in suite.all() {
             // Skip gossip: a closed loop waits for every response, and an update may miss a replica permanently.
             if protocol.protocol.descriptor().order == Order::Set {
@@ -147,12 +149,19 @@ impl ClosedLoops<'_> {
                 let line = self.args.wants(&name).then(|| begin_step(session.steps(), &name, shows_output));
                 let timed = closed_loop(&mut group, self.args, &job, clients, shows_output);
                 drop(line);
-                match timed {
-                    Ok(share) => waited.push(share),
+                let LoopRecord { waited_share, requests } = match timed {
+                    Ok(record) => record,
                     Err(reason) => {
                         session.failed(&id.join("/"), &reason);
                         continue;
                     }
+                };
+                waited.push(waited_share);
+                if requests.unanswered() > 0 {
+                    let success = quantity::share(requests.success());
+                    failures.push(format!(
+                        "{name}: {success} success; a request that fails is replaced by another"
+                    ));
                 }
                 if !(is_measuring && self.args.wants(&id.join("/"))) || is_under_cargo_criterion() {
                     continue;
@@ -190,6 +199,10 @@ impl ClosedLoops<'_> {
                     "Not timed here: {names}. One update that gossip fails to deliver would stop this long loop."
                 );
             }
+        }
+        // A program that reads Criterion's output expects nothing else there.
+        for line in &failures {
+            if self.args.has_format { note!("{line}") } else { say!("{line}") }
         }
     }
 
@@ -233,39 +246,55 @@ pub(super) fn clients_parameter(clients: usize) -> String {
     format!("clients={clients}")
 }
 
-/// Commits `commands` commands and runs the safety check. Returns the time of the commits, without the check.
+/// Measures a block and runs the safety check, for which the clients must stop. Returns the time that `commands` commands
+/// take at the block's rate, and the counts of its requests.
 pub(super) fn checked_round(
     closed: &ClosedStage,
     clients: usize,
     commands: u64,
-    limit: Duration,
-) -> Result<Duration, String> {
-    let took = measured_part(|| closed.round(clients, commands, limit)).map_err(|error| error.to_string())?;
-    count_commits(commands);
+) -> Result<(Duration, Counts), String> {
+    let answered_before = closed.counts().answered;
+    let shape = BlockShape::round(clients, commands);
+    let block = measured_part(|| closed.measure(shape)).map_err(|error| error.to_string())?;
+    count_commits(closed.counts().answered - answered_before);
+
+    check(closed)?;
+    Ok((Duration::from_secs_f64(commands as f64 / block.throughput_per_s()), block.requests.counts))
+}
+
+/// Runs the safety check, and ends the process if it finds a violation.
+fn check(closed: &ClosedStage) -> Result<(), String> {
     let safety = closed.check().map_err(|error| error.to_string())?;
     if !safety.violations.is_empty() {
         print_violations("closed loop", &safety.violations);
         exit(final_code(EXIT_UNSAFE).into());
     }
-    Ok(took)
+    Ok(())
 }
 
-/// Launches a cluster with its clients, and verifies it with a short round of commands.
+/// Launches a cluster with its clients, and verifies it with a few commands.
 pub(super) fn launch_checked(job: &Job, folder: &Path) -> Result<ClosedStage, String> {
     let stage = ClosedStage::start(job, &job.scenario, folder).map_err(|error| error.to_string())?;
-    checked_round(&stage, 1, PROBE_COMMANDS, job.limits.start)?;
+    stage.commit(1, PROBE_COMMANDS, job.limits.start).map_err(|error| error.to_string())?;
+    check(&stage)?;
     Ok(stage)
 }
 
-/// Times commits with `clients` requests in flight. Returns the share of the time in which other programs occupied the
-/// cluster's core. A failure returns an error, and no time is reported.
+/// What a closed loop showed beside the times that Criterion keeps.
+pub(super) struct LoopRecord {
+    /// The share of the time in which other programs occupied the cluster's core.
+    waited_share: f64,
+    requests: Counts,
+}
+
+/// Times commits with `clients` requests in flight. A failure returns an error, and no time is reported.
 pub(super) fn closed_loop(
     group: &mut BenchmarkGroup<'_, WallTime>,
     args: &BenchArgs,
     job: &Job,
     clients: usize,
     shows_output: bool,
-) -> Result<f64, String> {
+) -> Result<LoopRecord, String> {
     let id = format!("{}/{}/{}", job.scenario.name, job.name, clients_parameter(clients));
     let wanted = !args.list && args.wants(&id);
     let logs = log_folder().map_err(|error| format!("folder for logs: {error}"))?;
@@ -277,13 +306,19 @@ pub(super) fn closed_loop(
     }
     let core_use = || stage.as_ref().map(|closed| CoreUse::of(&**closed.stage().cluster()));
     let before = core_use();
+    let mut requests = Counts::default();
     time_rounds(group, &job.name, clients, shows_output, |commands| {
         let Some(stage) = &stage else {
             unreachable!("Criterion runs only benchmarks that match the filter")
         };
-        checked_round(stage, clients, commands, SAMPLE_TIMEOUT)
+        let (took, counts) = checked_round(stage, clients, commands)?;
+        requests = requests + counts;
+        Ok(took)
     })?;
-    Ok(core_use().zip(before).map_or(0.0, |(after, before)| after.share_waited_since(&before)))
+
+    let waited_share =
+        core_use().zip(before).map_or(0.0, |(after, before)| after.share_waited_since(&before));
+    Ok(LoopRecord { waited_share, requests })
 }
 
 /// The minimum number of commands per client in a round with several clients.

@@ -28,8 +28,8 @@ use protocol_core::notices::keep_streams;
 use super::agenda::ANALYSIS_S;
 use super::args::BenchArgs;
 use super::closed::{
-    SAMPLE_TIMEOUT, begin_step, checked_round, clients_parameter, configured_criterion, is_measuring,
-    launch_checked, run_captured, shows_output, time_rounds,
+    begin_step, checked_round, clients_parameter, configured_criterion, is_measuring, launch_checked,
+    run_captured, shows_output, time_rounds,
 };
 use super::samples::{SampleStore, TimeEstimate};
 use super::target::report_error;
@@ -200,7 +200,7 @@ impl OverheadBench<'_> {
             for turn in order(2, blocks.len() as u64, SEED) {
                 took[turn] = match (turn, &mut bare, &adapter) {
                     (0, Some(commit), _) => commit(commands),
-                    (1, _, Some(stage)) => checked_round(stage, self.clients, commands, SAMPLE_TIMEOUT)?,
+                    (1, _, Some(stage)) => checked_round(stage, self.clients, commands)?.0,
                     _ => continue,
                 };
             }

@@ -80,12 +80,6 @@ impl Shown {
         Shown::text(crate::quantity::in_unit(value, unit))
     }
 
-    /// Creates a cell with the mean response time of a closed loop. Each client always has one request in flight, so by
-    /// Little's law that time is the number of clients divided by the rate.
-    pub(crate) fn closed_loop_response(clients: usize, commits_per_s: f64) -> Option<Shown> {
-        (commits_per_s > 0.0).then(|| Shown::in_unit(clients as f64 * 1e9 / commits_per_s, "ns"))
-    }
-
     /// Joins the value and the bounds with a separator, such as a line break.
     pub fn text_with(&self, separator: &str) -> String {
         self.bounds.iter().fold(self.value.clone(), |value, bounds| value + separator + bounds)

@@ -2,14 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use consensus_bench_data::metric;
 use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::Scenario;
+use consensus_bench_load::ledger::Times;
 use consensus_bench_run::ClosedStage;
-use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, launch_serving, measure_closed, require_safe};
+use consensus_bench_run::block::{
+    BlockShape, MeasuredBlock, ROUND_LIMIT, launch_serving, measure_closed, require_safe,
+};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::runner::RunError;
+use consensus_bench_stats::median;
 use serde::{Deserialize, Serialize};
 
 /// Version of the line that a block prints.
@@ -28,6 +33,8 @@ const PARTS: usize = 5;
 /// The divisors of a block's commits that give the warm-up commits and the commits of the single client.
 const WARM_UP_DIVISOR: u64 = 5;
 const SINGLE_CLIENT_DIVISOR: u64 = 20;
+/// The time up to which a block is lengthened for its slowest answers.
+const PATIENCE: Duration = Duration::from_secs(5);
 /// The timeout of a command. In a closed loop, a command times out only if the cluster hangs.
 pub(crate) const TIMEOUT_MS: f64 = 10_000.0;
 
@@ -36,8 +43,8 @@ pub(crate) const TIMEOUT_MS: f64 = 10_000.0;
 pub struct Block {
     /// [`BLOCK_VERSION`] of the writer.
     pub version: u32,
-    /// The CPU time of the replicas' threads or processes per commit, in nanoseconds, as the median over the parts. It
-    /// is `None` if the system does not report it.
+    /// The CPU time of the replicas' threads or processes per commit, in nanoseconds. It is `None`
+    /// if the system does not report it.
     pub cpu_ns_per_commit: Option<f64>,
     /// Commits per second: the median over the parts.
     pub throughput_per_s: f64,
@@ -80,7 +87,7 @@ fn launch_and_warm_up(
     let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..job.scenario.clone() };
     let closed = launch_serving(job, &scenario, folder)?;
     closed.burn(burn);
-    closed.round(clients, (commits / WARM_UP_DIVISOR).max(1), ROUND_LIMIT)?;
+    closed.commit(clients, (commits / WARM_UP_DIVISOR).max(1), ROUND_LIMIT)?;
     Ok(closed)
 }
 
@@ -93,24 +100,22 @@ pub(crate) fn measure_closed_block(
     folder: &Path,
 ) -> Result<Block, RunError> {
     let closed = launch_and_warm_up(job, clients, commits, burn, folder)?;
-    let part = BlockShape::round(clients, (commits / PARTS as u64).max(1));
-    let mut parts = measure_closed(&closed, BlockShape { rounds: PARTS, ..part })?;
-    let alone = BlockShape::round(1, (commits / SINGLE_CLIENT_DIVISOR).max(1));
-    let single = measure_closed(&closed, BlockShape { with_latencies: true, ..alone })?;
+    let part = BlockShape::round(clients, commits / PARTS as u64);
+    let parts = measure_closed(&closed, BlockShape { rounds: PARTS, patience: PATIENCE, ..part })?;
+    let single = closed.measure(BlockShape::round(1, commits / SINGLE_CLIENT_DIVISOR))?;
     require_safe(&closed.check()?)?;
-    let throughput_per_s = parts.throughput_per_s();
-    let response_ns_p50 = single.summary().p50_ns;
-    // If replicas are processes, this block version also counts the single client's commits. Stored programs do the
-    // same, and must stay comparable.
-    if parts.is_of_processes {
-        parts.rounds.extend(single.rounds);
-    }
+
+    // Parts that were too short for the slowest answers have no rates of their own.
+    let throughput_per_s = match parts.block.implied_per_s {
+        Some(_) => parts.block.throughput_per_s(),
+        None => median(&mut parts.block.rounds_per_s()).unwrap_or_default(),
+    };
     Ok(Block {
         version: BLOCK_VERSION,
-        cpu_ns_per_commit: parts.cpu_ns_per_commit(),
+        cpu_ns_per_commit: parts.cpu_ns_per_commit,
         throughput_per_s,
-        response_ns_p50,
-        run_delay: parts.run_delay,
+        response_ns_p50: single.requests.response.quantile(0.5),
+        run_delay: parts.run_delay_share(),
     })
 }
 
@@ -123,12 +128,15 @@ pub(crate) fn measure_saturated_block(
     folder: &Path,
 ) -> Result<Block, RunError> {
     let closed = launch_and_warm_up(job, clients, commits, burn, folder)?;
-    let measured = measure_closed(&closed, BlockShape::round(clients, commits))?;
+    let shape = BlockShape { patience: PATIENCE, ..BlockShape::round(clients, commits) };
+    let MeasuredBlock { block, cpu_ns_per_commit, run_delay, .. } = measure_closed(&closed, shape)?;
     require_safe(&closed.check()?)?;
-    let cpu_ns_per_commit = measured.cpu_ns_per_commit();
-    let wall_ns = 1e9 / measured.throughput_per_s();
-    // The waits of several threads may overlap, but the time of a commit is at least its CPU time.
-    let own_ns = (wall_ns * (1.0 - measured.run_delay.unwrap_or(0.0))).max(cpu_ns_per_commit.unwrap_or(0.0));
+
+    // This takes off too much if the waits of several threads overlap, or lie outside the round. But the time of a commit is
+    // at least its CPU time.
+    let waited_share = run_delay.unwrap_or_default().div_duration_f64(block.took());
+    let own_ns =
+        (1e9 / block.throughput_per_s() * (1.0 - waited_share)).max(cpu_ns_per_commit.unwrap_or(0.0));
     Ok(Block {
         version: BLOCK_VERSION,
         cpu_ns_per_commit,

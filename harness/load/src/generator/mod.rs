@@ -6,9 +6,12 @@
 
 mod arrivals;
 mod blocks;
+mod burn;
+mod closed_block;
 mod closed_loop;
 #[cfg(test)]
 mod holding;
+mod loop_length;
 mod open_loop;
 mod outlet;
 mod phase_record;
@@ -20,7 +23,10 @@ pub use crate::pacer::Pacer;
 pub use crate::recorder::{LatencyPart, OutsideStalls, PartTimes, Recorder, SpanTotals, encoded};
 pub use arrivals::ArrivalSchedule;
 pub use blocks::BlockCounts;
-pub use closed_loop::{ClosedLoop, ClosedLoopError, burn, burn_ns};
+pub use burn::{burn, burn_ns};
+pub use closed_block::{BlockShape, ClosedBlock, ROUND_LIMIT};
+pub use closed_loop::{ClosedLoop, ClosedLoopError, RunningLoop};
+pub use loop_length::LoopLength;
 pub use open_loop::{Control, OpenLoop, SlowLimit, Turns, run_phase};
 pub use phase_record::{IntervalRecord, PhaseRecord, SentInterval, SentPhase};
 pub use share::{GeneratorShare, OtherGenerators, PartOfPhase};

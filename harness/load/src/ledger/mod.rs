@@ -4,6 +4,7 @@
 //! out. A rate counts the answers that arrived during a window. Counting a request where it ends instead would move the
 //! slowest requests out of every window. wrk2 keeps its times in the same way.
 
+mod batches;
 mod request;
 mod tally;
 #[cfg(test)]
@@ -14,6 +15,8 @@ use std::time::Duration;
 
 use protocol_core::SubmitError;
 
+pub(crate) use batches::BatchLedger;
+pub use batches::Waits;
 pub use request::{RequestEnd, RequestOutcome};
 pub use tally::{Counts, ExactTimes, MIN_SUCCESS_FOR_P99, Summary, Tally, Times};
 
@@ -136,15 +139,15 @@ impl<W: Window> Ledger<W> {
 
     /// Enters a request in the current window, and returns its number.
     pub fn send(&mut self, due_ns: u64, sent_ns: u64) -> u64 {
-        let request = self.enter(due_ns, sent_ns);
+        let request = self.enter(due_ns, sent_ns, 1);
         self.requests.push_back(Some(request));
         self.next_number() - 1
     }
 
     /// Enters a request that is due but can't be sent. It fails at once, and gets no number.
     pub(crate) fn shed(&mut self, due_ns: u64, now_ns: u64) -> Ended<'_, W> {
-        let request = self.enter(due_ns, now_ns);
-        self.end(request, now_ns, Err(SubmitError::Unavailable))
+        let request = self.enter(due_ns, now_ns, 1);
+        self.end(request, 1, now_ns, Err(SubmitError::Unavailable))
     }
 
     /// Ends a request by its answer. Returns `None` if it has ended before, or is not of this ledger.
@@ -160,7 +163,7 @@ impl<W: Window> Ledger<W> {
             self.requests.pop_front();
             self.first_request += 1;
         }
-        Some(self.end(request, now_ns, answer))
+        Some(self.end(request, 1, now_ns, answer))
     }
 
     /// Returns the number of the oldest open request.
@@ -192,26 +195,37 @@ impl<W: Window> Ledger<W> {
         WindowId(self.first_window + self.windows.len() - 1)
     }
 
-    fn enter(&mut self, due_ns: u64, sent_ns: u64) -> OpenRequest {
-        self.total.due += 1;
+    /// Counts `count` equal requests as due in the current window.
+    #[inline(always)]
+    fn enter(&mut self, due_ns: u64, sent_ns: u64, count: u64) -> OpenRequest {
+        self.total.due += count;
         if let Some(window) = self.current() {
-            window.tally().counts.due += 1;
+            window.tally().counts.due += count;
         }
         OpenRequest { due_ns, sent_ns, window: self.current_id() }
     }
 
-    fn end(&mut self, request: OpenRequest, now_ns: u64, answer: Result<(), SubmitError>) -> Ended<'_, W> {
+    /// Counts the end of `count` equal requests.
+    #[inline(always)]
+    fn end(
+        &mut self,
+        request: OpenRequest,
+        count: u64,
+        now_ns: u64,
+        answer: Result<(), SubmitError>,
+    ) -> Ended<'_, W> {
         let end = RequestEnd::new(request.due_ns, request.sent_ns, now_ns, answer, self.timeout_ns);
-        self.total.end(end.outcome);
+        self.total.end_all(end.outcome, count);
         if end.is_answered() {
-            self.total.arrived += 1;
+            self.total.arrived += count;
             if let Some(window) = self.current() {
-                window.tally().counts.arrived += 1;
+                window.tally().counts.arrived += count;
             }
         }
+
         let mut window = self.window(request.window);
         if let Some(window) = &mut window {
-            window.tally().end(&end);
+            window.tally().end_all(&end, count);
         }
         Ended { end, sent_ns: request.sent_ns, window }
     }

@@ -2,6 +2,7 @@
 
 use std::iter::Sum;
 use std::ops::{Add, Sub};
+use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
@@ -30,10 +31,15 @@ impl Counts {
     /// Counts the end of a request that is among those due.
     #[inline]
     pub fn end(&mut self, outcome: RequestOutcome) {
+        self.end_all(outcome, 1);
+    }
+
+    #[inline]
+    pub(super) fn end_all(&mut self, outcome: RequestOutcome, count: u64) {
         match outcome {
-            RequestOutcome::Answered => self.answered += 1,
-            RequestOutcome::Failed => self.failed += 1,
-            RequestOutcome::TimedOut => self.timed_out += 1,
+            RequestOutcome::Answered => self.answered += count,
+            RequestOutcome::Failed => self.failed += count,
+            RequestOutcome::TimedOut => self.timed_out += count,
         }
     }
 
@@ -91,18 +97,23 @@ impl Sum for Counts {
     }
 }
 
-/// A collection of times in nanoseconds: a histogram for an open loop in real time, and otherwise [`ExactTimes`].
+/// A collection of times in nanoseconds: a histogram in real time, and otherwise [`ExactTimes`].
 pub trait Times {
     /// Adds a time.
-    fn add_time(&mut self, ns: u64);
+    #[inline]
+    fn add_time(&mut self, ns: u64) {
+        self.add_times(ns, 1);
+    }
+    /// Adds a time that `count` requests had.
+    fn add_times(&mut self, ns: u64, count: u64);
     /// Returns the quantile by nearest rank, or NaN if there are no times.
     fn quantile(&self, quantile: f64) -> f64;
 }
 
 impl Times for Histogram<u64> {
     #[inline]
-    fn add_time(&mut self, ns: u64) {
-        self.saturating_record(ns);
+    fn add_times(&mut self, ns: u64, count: u64) {
+        self.saturating_record_n(ns, count);
     }
 
     fn quantile(&self, quantile: f64) -> f64 {
@@ -127,8 +138,8 @@ impl ExactTimes {
 }
 
 impl Times for ExactTimes {
-    fn add_time(&mut self, ns: u64) {
-        self.0.push(ns);
+    fn add_times(&mut self, ns: u64, count: u64) {
+        self.0.extend(std::iter::repeat_n(ns, count as usize));
     }
 
     fn quantile(&self, quantile: f64) -> f64 {
@@ -166,8 +177,13 @@ impl<T: Times> Tally<T> {
     /// Records the end of a request that is among those due.
     #[inline]
     pub fn end(&mut self, end: &RequestEnd) {
-        self.counts.end(end.outcome);
-        self.response.add_time(end.response_ns);
+        self.end_all(end, 1);
+    }
+
+    #[inline]
+    pub(super) fn end_all(&mut self, end: &RequestEnd, count: u64) {
+        self.counts.end_all(end.outcome, count);
+        self.response.add_times(end.response_ns, count);
     }
 
     /// Returns the numbers of a window of this length.
@@ -181,13 +197,25 @@ impl<T: Times> Tally<T> {
     }
 }
 
-impl Tally {
-    /// Adds the requests of another window.
-    pub fn append(&mut self, mut other: Tally) {
-        self.counts = self.counts + other.counts;
-        self.response.0.append(&mut other.response.0);
+impl Tally<Histogram<u64>> {
+    /// Creates an empty tally for times of up to `timeout`, which no request of a closed loop exceeds.
+    pub fn up_to(timeout: Duration) -> Self {
+        const DIGITS: u8 = 3;
+        let highest_ns = u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX).max(2);
+        let response = Histogram::new_with_max(highest_ns, DIGITS);
+        Tally { counts: Counts::default(), response: response.unwrap_or_else(|why| unreachable!("{why}")) }
     }
 
+    /// Adds the requests of another window.
+    pub fn append(&mut self, other: &Self) {
+        self.counts = self.counts + other.counts;
+        for step in other.response.iter_recorded() {
+            self.response.add_times(step.value_iterated_to(), step.count_at_value());
+        }
+    }
+}
+
+impl Tally {
     /// Tallies the requests of a window that is known only afterwards, such as the time of a fault. It has no rate.
     pub fn of<'a>(due: impl IntoIterator<Item = &'a RequestEnd>) -> Tally {
         let mut tally = Tally::default();

@@ -77,7 +77,7 @@ pub(crate) fn run(
     if interrupt::requested() {
         result.outcome = Outcome::Interrupted;
     }
-    result.metrics = life.metrics();
+    result.metrics.splice(..0, life.metrics());
     let settings = job.checked_settings()?;
     let descriptor = job.protocol.descriptor();
     let largest = log_limits(&descriptor).max_by(|a, b| settings.get(a).total_cmp(&settings.get(b)));

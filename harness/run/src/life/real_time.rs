@@ -1,4 +1,4 @@
-//! One life in real time: short rounds of a closed loop.
+//! One life in real time: a closed loop, whose rounds are the slices.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -6,15 +6,16 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::ledger::Tally;
 use consensus_bench_load::progress::Progress;
 
 use super::Life;
 use crate::ClosedStage;
 use crate::core_use::CoreUse;
 use crate::job::Job;
+use crate::measured_part::measured_part;
 use crate::place::is_server;
-use crate::real_time::block::{BlockShape, launch_serving, measure_closed};
-use crate::real_time::check_operations;
+use crate::real_time::block::{BlockShape, launch_serving, request_metrics, size_rounds};
 use crate::resources::HeapCounts;
 use crate::runner::RunError;
 
@@ -24,16 +25,23 @@ const CLIENTS_WITH_LOG: usize = 2_048;
 /// The maximum total size of the payloads in flight.
 const MAX_BYTES_IN_FLIGHT: usize = 4 << 20;
 const SLICE_DURATION: Duration = Duration::from_millis(20);
+/// The slices in which the clients gather behind slow answers, before the first that counts.
+const WARM_UP_SLICES: u64 = 3;
 
 /// Returns the shape of the round that makes up one slice.
 fn slice_shape(job: &Job, closed: &ClosedStage) -> Result<BlockShape, RunError> {
     let has_log = job.scenario.storage == StorageConfig::Wal && !is_server(&*job.protocol);
     let most = if has_log { CLIENTS_WITH_LOG } else { CLIENTS };
     // With too many requests in flight, a slow protocol would exceed the clients' timeout.
-    let answered = BlockShape::round(16, 64).sized_to(closed, job.scenario.timeout() / 2, 1)?.commands;
+    let answered = size_rounds(closed, BlockShape::round(16, 64), job.scenario.timeout() / 2, 1)?.commands;
     let clients =
         most.min(answered as usize).min(MAX_BYTES_IN_FLIGHT / job.scenario.payload_bytes.max(1)).max(1);
-    BlockShape::round(clients, 4 * clients as u64).sized_to(closed, SLICE_DURATION, 2)
+    let shape = size_rounds(closed, BlockShape::round(clients, 4 * clients as u64), SLICE_DURATION, 2)?;
+
+    // A slice that is short beside the slowest answers would take their coming and going for pauses.
+    closed.measure(shape)?;
+    let tail = closed.waits(clients).tail_commands(clients);
+    Ok(BlockShape::round(clients, shape.commands.max(tail as u64)))
 }
 
 /// Runs one life, and marks the result as disturbed if other programs had the cluster's core.
@@ -49,25 +57,43 @@ pub(super) fn live(
     let closed = launch_serving(job, &job.scenario, folder)?;
     let shape = slice_shape(job, &closed)?;
     let cluster = closed.stage().cluster();
-    let mut life = Life { slice_commands: shape.commands, ..Life::default() };
-    let started = Instant::now();
     let before = CoreUse::of(&**cluster);
-    while life.commands() < commands && started.elapsed().as_secs_f64() < limit_s && !interrupt::requested() {
-        progress.step(&format!("{} commands", life.commands()));
-        let slice =
-            measure_closed(&closed, shape).inspect_err(|_| closed.check_after_exit(job, &mut row.safety))?;
-        life.slices_ns.extend(slice.rounds.iter().map(|round| round.took.as_nanos() as f64));
+
+    // The ledger's histogram is not the replicas'.
+    let tally_bytes =
+        (Tally::up_to(job.scenario.timeout()).response.distinct_values() * size_of::<u64>()) as u64;
+    let memory_bytes = || {
         let resident: u64 = cluster.processes().iter().map(|process| process.resident_bytes).sum();
-        let checker_bytes = check_operations(&closed);
-        let heap = HeapCounts::now()
-            .zip(heap_before)
-            .map(|(now, before)| now.live_bytes.saturating_sub(before.live_bytes + checker_bytes));
-        life.heap_bytes.extend(if resident > 0 {
-            Some(resident as f64)
-        } else {
-            heap.map(|bytes| bytes as f64)
-        });
-    }
+        if resident > 0 {
+            return Some(resident as f64);
+        }
+        let checker_bytes = closed.check_operations();
+        Some(
+            HeapCounts::now()?
+                .live_bytes
+                .saturating_sub(heap_before?.live_bytes + checker_bytes + tally_bytes) as f64,
+        )
+    };
+    let run_slices = || {
+        let mut life = Life { slice_commands: shape.commands, ..Life::default() };
+        let running = closed.run(shape.clients, WARM_UP_SLICES * shape.commands, shape.commands)?;
+        let started = Instant::now();
+        while life.commands() < commands
+            && started.elapsed().as_secs_f64() < limit_s
+            && !interrupt::requested()
+        {
+            progress.step(&format!("{} commands", life.commands()));
+            let slices = running.next_rounds()?;
+            life.slices_ns.extend(slices.iter().map(|took| took.as_nanos() as f64));
+            life.heap_bytes.extend(std::iter::repeat_n(memory_bytes(), slices.len()).flatten());
+        }
+        life.truncate(commands.div_ceil(shape.commands) as usize);
+        Ok((life, running.stop()?))
+    };
+    let (life, requests) = measured_part(run_slices)
+        .inspect_err(|_: &RunError| closed.check_after_exit(job, &mut row.safety))?;
+
+    row.metrics.extend(request_metrics(&requests));
     row.fsync = closed.stage().fsync();
     row.disturbed.extend(CoreUse::disturbance(&[CoreUse::of(&**cluster).share_waited_since(&before)]));
     let safety = closed.check()?;

@@ -2,7 +2,8 @@
 //! divided by the time.
 //!
 //! The work is done in short turns, which alternate with those of the scenario's other protocols. A slow period of the
-//! machine therefore slows them all. The turns are grouped into rounds, whose range shows how much the rate varied.
+//! machine therefore slows them all. The turns are grouped into rounds, whose range shows how much the rate varied. Each turn
+//! has a short warm-up of its own, and is longer if slow answers call for that.
 //!
 //! The loop has no latency target, and its clients run on the cluster's thread. A protocol whose cost grows
 //! with its age has a lower throughput in more work.
@@ -10,27 +11,30 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Form, Key};
 use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
 use consensus_bench_data::scenario::Lifespan;
 use consensus_bench_data::summary::{fewer_clients, fixed_commands};
 use consensus_bench_load::generator::Turns;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::ledger::Tally;
 use consensus_bench_load::progress::Progress;
+use hdrhistogram::Histogram;
 
 use super::closed::ClosedStage;
 use crate::core_use::CoreUse;
 use crate::job::Job;
-use crate::real_time::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
+use crate::real_time::block::{
+    BlockShape, MeasuredBlock, launch_serving, measure_closed, request_metrics, size_rounds,
+};
 use crate::runner::RunError;
 
 const ROUNDS: u64 = 5;
 /// A round has up to this many turns, or more if they would exceed `MAX_COMMANDS_PER_TURN`.
 const USUAL_TURNS_PER_ROUND: u64 = 10;
 const MAX_COMMANDS_PER_TURN: u64 = 10_000;
-/// The number of commands that a client should send in a turn. With fewer, the start and the end of the turn, when not
-/// all clients are busy, would lower the rate.
-const COMMANDS_PER_CLIENT_AND_TURN: u64 = 12;
+/// The number of commands that a client should send in a turn. With fewer, much of the time would go into the unmeasured ones.
+const COMMANDS_PER_CLIENT_AND_TURN: u64 = 32;
 /// The work with fewer clients only checks a ranking, so it is smaller by this factor.
 const FEWER_CLIENTS_DIVISOR: u64 = 8;
 const WARM_UP_COMMANDS_PER_CLIENT: u64 = 4;
@@ -45,8 +49,47 @@ pub(crate) fn usual_s(work: Lifespan, clients: usize, mut commit_s: impl FnMut(u
         + (commands / FEWER_CLIENTS_DIVISOR).max(ROUNDS * fewer as u64) as f64 * with_fewer_s
 }
 
-/// The turns of one round.
-type Round = Vec<MeasuredRound>;
+/// The sums of some turns.
+struct Round {
+    commits: u64,
+    took: Duration,
+    /// The CPU time of the commits, or `None` if that of a turn is unknown.
+    cpu_ns: Option<f64>,
+    requests: Tally<Histogram<u64>>,
+    /// The rate that follows from the clients' waits, if a turn was too short for the slowest answers.
+    implied_per_s: Option<f64>,
+}
+
+impl Round {
+    fn of_turn(turn: MeasuredBlock) -> Round {
+        let commits = turn.block.commits();
+        Round {
+            commits,
+            took: turn.block.took(),
+            cpu_ns: turn.cpu_ns_per_commit.map(|ns| ns * commits as f64),
+            requests: turn.block.requests,
+            implied_per_s: turn.block.implied_per_s,
+        }
+    }
+
+    fn add(mut self, other: &Round) -> Round {
+        self.commits += other.commits;
+        self.took += other.took;
+        self.cpu_ns = self.cpu_ns.zip(other.cpu_ns).map(|(own, other)| own + other);
+        self.requests.append(&other.requests);
+        self.implied_per_s = other.implied_per_s.or(self.implied_per_s);
+        self
+    }
+
+    fn metrics(&self) -> Vec<Metric> {
+        let measured = |key: &Key, value| Metric::measured(key, value, None, 1);
+        let commits = self.commits as f64;
+        let mut metrics = vec![measured(metric::THROUGHPUT_PER_S, commits / self.took.as_secs_f64())];
+        metrics.extend(self.cpu_ns.map(|ns| measured(metric::CPU_NS_PER_COMMIT, ns / commits)));
+        metrics.extend(request_metrics(&self.requests));
+        metrics
+    }
+}
 
 /// Commits the work with the scenario's clients, then a part of it with fewer clients, and fills the row.
 pub(crate) fn run(
@@ -89,51 +132,77 @@ impl Runner<'_> {
         let fewer = fewer_clients(job.scenario.clients);
         self.await_turn();
         let warm_up = BlockShape::round(clients, WARM_UP_COMMANDS_PER_CLIENT * clients as u64);
-        let in_time = warm_up.sized_to(self.closed, Duration::from_secs_f64(work.limit_s), 0)?.commands;
-        let commands = fixed_commands(work).min(in_time);
+        let limit = Duration::from_secs_f64(work.limit_s);
+        let commands = fixed_commands(work).min(size_rounds(self.closed, warm_up, limit, 0)?.commands);
 
         let log_bytes = || Ok::<_, RunError>(self.closed.stage().observe()?.total().log_bytes);
         let logged_before = log_bytes()?;
-        let counted_before = self.closed.counts();
-        let rounds = self.commit(clients, commands)?;
-        let counts = self.closed.counts() - counted_before;
-        if rounds.is_empty() {
+        let answered_before = self.closed.counts().answered;
+        let Some((all, mut metrics)) = over_rounds(self.commit(clients, commands, limit)?) else {
             return Ok(Vec::new());
-        }
-        let committed = commits(&rounds.concat());
+        };
         let logged = log_bytes()?.saturating_sub(logged_before);
-        let with_fewer = self.commit(fewer, commands / FEWER_CLIENTS_DIVISOR)?;
+        let answered = self.closed.counts().answered - answered_before;
+        metrics.push(Metric::measured(
+            metric::LOG_BYTES_PER_COMMIT,
+            logged as f64 / answered as f64,
+            None,
+            1,
+        ));
+        metrics.push(Metric::measured(metric::FIXED_COMMANDS, all.commits as f64, None, 1));
+        metrics
+            .extend(all.implied_per_s.map(|per_s| Metric::measured(metric::IMPLIED_PER_S, per_s, None, 1)));
 
-        let metrics = [
-            over_rounds(metric::THROUGHPUT_PER_S, &rounds, per_s),
-            over_rounds(metric::FEWER_CLIENTS_PER_S, &with_fewer, per_s),
-            over_rounds(metric::CPU_NS_PER_COMMIT, &rounds, cpu_ns_per_commit),
-            Some(Metric::measured(metric::SUCCESS_RATIO, counts.success(), None, counts.due)),
-            Some(Metric::measured(metric::LOG_BYTES_PER_COMMIT, logged as f64 / committed, None, 1)),
-            Some(Metric::measured(metric::FIXED_COMMANDS, committed, None, 1)),
-        ];
-        Ok(metrics.into_iter().flatten().collect())
+        // A bound can't check a ranking.
+        let with_fewer = over_rounds(self.commit(fewer, commands / FEWER_CLIENTS_DIVISOR, limit)?);
+        if let Some((_, of_fewer)) = with_fewer.filter(|(all, _)| all.implied_per_s.is_none()) {
+            let rate = of_fewer.into_iter().find(|one| one.key == metric::THROUGHPUT_PER_S);
+            metrics.extend(rate.map(|rate| Metric { key: metric::FEWER_CLIENTS_PER_S.clone(), ..rate }));
+        }
+        Ok(metrics)
     }
 
-    /// Commits the commands in turns. After an interrupt, returns the rounds that are complete.
-    fn commit(&mut self, clients: usize, commands: u64) -> Result<Vec<Round>, RunError> {
+    /// Commits the commands in turns, which slow answers may lengthen up to `limit` in all. After an interrupt, returns the
+    /// rounds that are complete.
+    fn commit(&mut self, clients: usize, commands: u64, limit: Duration) -> Result<Vec<Round>, RunError> {
+        let shape = BlockShape { patience: limit / ROUNDS as u32, ..BlockShape::round(clients, 1) };
         let mut rounds = Vec::new();
         for (number, sizes) in turn_sizes(clients, commands).into_iter().enumerate() {
             self.progress.step(&format!("{clients} in flight, round {} of {ROUNDS}", number + 1));
-            let mut round = Round::new();
-            for commands in sizes {
-                self.await_turn();
-                if interrupt::requested() {
-                    return Ok(rounds);
-                }
-                let cluster = &**self.closed.stage().cluster();
-                let before = CoreUse::of(cluster);
-                round.extend(measure_closed(self.closed, BlockShape::round(clients, commands))?.rounds);
-                self.waited.push(CoreUse::of(cluster).share_waited_since(&before));
-            }
+            let Some(round) = self.round(shape, &sizes)? else { break };
             rounds.push(round);
         }
         Ok(rounds)
+    }
+
+    /// Runs turns of these sizes, and returns `None` after an interrupt. A turn that was lengthened takes the place of the next.
+    fn round(&mut self, shape: BlockShape, sizes: &[u64]) -> Result<Option<Round>, RunError> {
+        let mut round: Option<Round> = None;
+        let mut planned = 0;
+        for size in sizes {
+            planned += size;
+            let committed = round.as_ref().map_or(0, |round| round.commits);
+            if committed >= planned {
+                continue;
+            }
+            self.await_turn();
+            if interrupt::requested() {
+                return Ok(None);
+            }
+
+            let cluster = &**self.closed.stage().cluster();
+            let before = CoreUse::of(cluster);
+            let turn = measure_closed(self.closed, BlockShape { commands: planned - committed, ..shape })?;
+            self.waited.push(CoreUse::of(cluster).share_waited_since(&before));
+
+            // A turn that is still too short has used up the time of the round.
+            let is_too_short = turn.block.implied_per_s.is_some();
+            round = Some(round.iter().fold(Round::of_turn(turn), Round::add));
+            if is_too_short {
+                break;
+            }
+        }
+        Ok(round)
     }
 
     fn await_turn(&mut self) {
@@ -154,24 +223,20 @@ fn turn_sizes(clients: usize, commands: u64) -> Vec<Vec<u64>> {
     sizes.chunks(per_round as usize).map(<[u64]>::to_vec).collect()
 }
 
-/// Returns the value of all turns together, with the lowest and the highest value of a round as its bounds.
-fn over_rounds(key: &Key, rounds: &[Round], of: fn(&[MeasuredRound]) -> Option<f64>) -> Option<Metric> {
-    let each: Vec<f64> = rounds.iter().map(|round| of(round)).collect::<Option<_>>()?;
-    let range = each.iter().copied().reduce(f64::min).zip(each.iter().copied().reduce(f64::max))?;
-    Some(Metric::measured(key, of(&rounds.concat())?, Some(range), each.len() as u64))
-}
+/// Returns the sum of the rounds and its metrics, whose bounds are the lowest and the highest value of a round.
+fn over_rounds(mut rounds: Vec<Round>) -> Option<(Round, Vec<Metric>)> {
+    let of_rounds: Vec<Metric> = rounds.iter().flat_map(Round::metrics).collect();
+    let last = rounds.pop()?;
+    let all = rounds.iter().fold(last, Round::add);
 
-fn commits(turns: &[MeasuredRound]) -> f64 {
-    turns.iter().map(|turn| turn.commits as f64).sum()
-}
-
-fn per_s(turns: &[MeasuredRound]) -> Option<f64> {
-    Some(commits(turns) / turns.iter().map(|turn| turn.took.as_secs_f64()).sum::<f64>())
-}
-
-fn cpu_ns_per_commit(turns: &[MeasuredRound]) -> Option<f64> {
-    let spent: u64 = turns.iter().map(|turn| turn.cpu_ns).sum::<Option<u64>>()?;
-    (spent > 0).then(|| spent as f64 / commits(turns))
+    let mut metrics = all.metrics();
+    // The observations of a percentile and of the success are the requests.
+    for metric in metrics.iter_mut().filter(|metric| metric.key.quantity().form == Form::Value) {
+        let values = || of_rounds.iter().filter(|one| one.key == metric.key).map(|one| one.value);
+        (metric.lower, metric.upper, metric.n) =
+            (values().reduce(f64::min), values().reduce(f64::max), values().count() as u64);
+    }
+    Some((all, metrics))
 }
 
 #[cfg(test)]
@@ -181,7 +246,7 @@ mod tests {
     #[test]
     fn turns_add_up_to_the_work() {
         for (clients, commands, turns) in
-            [(256, 300_000, 50), (2_048, 500_003, 20), (64, 1_001, 5), (256, 4_000_000, 400)]
+            [(256, 300_000, 35), (2_048, 500_003, 5), (64, 1_001, 5), (256, 4_000_000, 400)]
         {
             let sizes = turn_sizes(clients, commands);
             assert_eq!((sizes.len(), sizes.concat().len()), (5, turns));
@@ -193,11 +258,18 @@ mod tests {
 
     #[test]
     fn a_pause_in_one_round_lowers_the_rate_and_widens_its_range() {
-        let turn = |ms| MeasuredRound { commits: 100, took: Duration::from_millis(ms), cpu_ns: Some(5_000) };
-        let rounds = [[125, 125], [125, 1_375], [125, 125]].map(|round| round.map(turn).to_vec());
-        let rate = over_rounds(metric::THROUGHPUT_PER_S, &rounds, per_s).unwrap();
+        let round = |ms| Round {
+            commits: 200,
+            took: Duration::from_millis(ms),
+            cpu_ns: Some(10_000.0),
+            requests: Tally::up_to(Duration::from_secs(1)),
+            implied_per_s: None,
+        };
+        let (_, metrics) = over_rounds([250, 1_500, 250].map(round).into()).unwrap();
+
+        let [rate, cpu] = &metrics[..] else { panic!("{metrics:?}") };
         assert_eq!((rate.value, rate.lower, rate.upper), (300.0, Some(200.0 / 1.5), Some(800.0)));
-        assert_eq!(over_rounds(metric::CPU_NS_PER_COMMIT, &rounds, cpu_ns_per_commit).unwrap().value, 50.0);
-        assert_eq!(over_rounds(metric::THROUGHPUT_PER_S, &[], per_s), None);
+        assert_eq!(cpu.value, 50.0);
+        assert!(over_rounds(Vec::new()).is_none());
     }
 }

@@ -20,7 +20,6 @@ mod rung;
 mod stage;
 pub(crate) mod sweep;
 
-pub use closed::ClosedStage;
-pub(crate) use closed::check_operations;
+pub use closed::{ClosedStage, RunningClients};
 pub use generator::GeneratorPart;
 pub use stage::{RunningLoad, Stage};

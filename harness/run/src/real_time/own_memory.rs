@@ -13,7 +13,6 @@ use consensus_bench_process::child::{VARIABLE, answer_of, own_program};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::closed::check_operations;
 use crate::job::Job;
 use crate::job_request::JobRequest;
 use crate::real_time::block::launch_serving;
@@ -116,10 +115,10 @@ fn memory_after(job: &Job, commits: u64, limit: Duration, folder: &Path) -> Resu
     let resident_before = resident_bytes_in_use();
     let heap_before = live_bytes();
     let closed = launch_serving(job, &job.scenario, folder)?;
-    closed.round(CLIENTS, commits, limit)?;
+    closed.commit(CLIENTS, commits, limit)?;
     // The check waits until every replica has all commits.
     let safety = closed.check()?;
-    let of_checker = check_operations(&closed);
+    let of_checker = closed.check_operations();
     let heap_bytes = added(live_bytes(), heap_before, of_checker);
     Ok(OwnMemory {
         heap_bytes,

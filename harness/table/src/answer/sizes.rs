@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{
-    Estimate, Scalability, ScalabilityCell, ScenarioResult, UslFit, groups_in,
+    Estimate, Metric, Scalability, ScalabilityCell, ScenarioResult, UslFit, groups_in,
 };
 use consensus_bench_data::scenario::Sweep;
 
@@ -33,7 +33,8 @@ pub(super) fn sweep(sweep: &Sweep, named: &NamedRows) -> Answer {
         let most = counted(sweep.clients.iter().copied().max().unwrap_or(1), "client");
         let about =
             format!("the most commits per second of young clusters, in short closed loops of up to {most}");
-        let columns: Vec<_> = sizes.into_iter().map(best_rate_column).collect();
+        let columns: Vec<_> =
+            sizes.into_iter().map(best_rate_column).chain([lowest_success_column()]).collect();
         return Answer { about, grids: vec![Grid::of_rows("", named, &columns)], notes };
     }
     let sizes = found().flat_map(|(row, found)| {
@@ -44,12 +45,16 @@ pub(super) fn sweep(sweep: &Sweep, named: &NamedRows) -> Answer {
     let mut cells: Vec<_> =
         found().flat_map(|(row, found)| found.cells.iter().map(move |cell| (row, cell))).collect();
     cells.sort_by_key(|(_, cell)| (cell.replicas, cell.clients));
+    let has_failures = named.shown.iter().flat_map(|row| &row.metrics).any(is_failure);
     let case = |(row, cell): (_, &ScalabilityCell)| Case {
         row,
         keys: vec![cell.replicas.to_string(), cell.clients.to_string()],
         cells: vec![
             rate(row, cell),
-            mean_response(cell),
+            of_cell(row, cell, metric::RESPONSE_NS_MEAN),
+            of_cell(row, cell, metric::RESPONSE_NS_P50).filter(|_| named.is_detailed()),
+            of_cell(row, cell, metric::RESPONSE_NS_P99),
+            of_cell(row, cell, metric::SUCCESS_RATIO).filter(|_| has_failures),
             cell.efficiency
                 .filter(|_| named.is_detailed())
                 .map(|share| Shown::text(format!("{:.0} %", 100.0 * share))),
@@ -57,7 +62,10 @@ pub(super) fn sweep(sweep: &Sweep, named: &NamedRows) -> Answer {
     };
     let headings = [
         Heading::new("rate", "commits per second"),
-        Heading::new("response", "mean response time"),
+        Heading::new("mean", "mean response time"),
+        Heading::new("p50", "median response time"),
+        Heading::new("p99", "p99 of the response time"),
+        Heading::new("success", "success"),
         Heading::new("efficiency", "rate of each client, relative to the fewest clients"),
     ];
     let cases: Vec<_> = cells.into_iter().map(case).collect();
@@ -139,19 +147,31 @@ fn size_case<'a>(
             Shown::text(format!("{:.0} %", 100.0 * best.throughput_per_s / cell.throughput_per_s))
         }),
         (cells.len() > 1).then(|| Shown::text(format!("{bound}{}", counted(level.clients, "client")))),
-        mean_response(level),
-        mean_response(fewest).filter(|_| cells.len() > 1),
+        of_cell(row, level, metric::RESPONSE_NS_MEAN),
+        of_cell(row, fewest, metric::RESPONSE_NS_MEAN).filter(|_| cells.len() > 1),
     ];
     Some(Case { row, keys: vec![fewest.replicas.to_string()], cells })
 }
 
 fn rate(row: &ScenarioResult, cell: &ScalabilityCell) -> Option<Shown> {
-    let part = Part::Loop { replicas: cell.replicas, clients: cell.clients };
-    row.number(metric::THROUGHPUT_PER_S.at(part)).map(Shown::from)
+    of_cell(row, cell, metric::THROUGHPUT_PER_S)
 }
 
-fn mean_response(cell: &ScalabilityCell) -> Option<Shown> {
-    Shown::closed_loop_response(cell.clients, cell.throughput_per_s)
+fn of_cell(row: &ScenarioResult, cell: &ScalabilityCell, key: &Key) -> Option<Shown> {
+    let part = Part::Loop { replicas: cell.replicas, clients: cell.clients };
+    row.number(key.at(part)).map(Shown::from)
+}
+
+fn is_failure(metric: &Metric) -> bool {
+    metric.key.is(metric::SUCCESS_RATIO) && metric.value < 1.0
+}
+
+/// Returns the column with the lowest success of a row's combinations, if that is below 100 %.
+fn lowest_success_column() -> Column {
+    Column::number("lowest\nsuccess", |row: &ScenarioResult| {
+        let failures = row.metrics.iter().filter(|metric| is_failure(metric));
+        failures.min_by(|a, b| a.value.total_cmp(&b.value)).map(|metric| row.number_of(metric))
+    })
 }
 
 pub(super) fn groups(first: &ScenarioResult, named: &NamedRows) -> Answer {

@@ -9,7 +9,7 @@ use consensus_bench_run::workloads::COUNTS;
 
 use super::grid::Grid;
 use super::{Answer, NamedRows, description_or};
-use crate::column::{Column, Shown};
+use crate::column::Column;
 use crate::quantity;
 
 pub(super) fn fixed(first: &ScenarioResult, work: Lifespan, named: &NamedRows) -> Answer {
@@ -21,19 +21,12 @@ pub(super) fn fixed(first: &ScenarioResult, work: Lifespan, named: &NamedRows) -
             format!("commits/s with\n{} in flight", fewer_clients(clients)),
             metric::FEWER_CLIENTS_PER_S,
         ),
-        Column::new("mean\nresponse", move |row: &ScenarioResult| {
-            Shown::closed_loop_response(clients, row.metric(metric::THROUGHPUT_PER_S)?.value)
-        }),
+        Column::metric(metric::RESPONSE_NS_MEAN),
+        Column::metric(metric::RESPONSE_NS_P99),
     ];
-    if named
-        .shown
-        .iter()
-        .filter_map(|row| row.metric(metric::SUCCESS_RATIO))
-        .any(|success| success.value < 1.0)
-    {
-        columns.push(Column::metric(metric::SUCCESS_RATIO));
-    }
-    columns.extend(named.details([metric::FIXED_COMMANDS, metric::LOG_BYTES_PER_COMMIT].map(Column::metric)));
+    columns.extend(named.details(
+        [metric::RESPONSE_NS_P50, metric::FIXED_COMMANDS, metric::LOG_BYTES_PER_COMMIT].map(Column::metric),
+    ));
     let notes = named.shown.iter().filter(|row| was_cut_short(row)).filter_map(|row| {
         let done = row.number(metric::FIXED_COMMANDS)?.value_text();
         Some(format!(
@@ -63,6 +56,14 @@ pub(super) fn long_life(first: &ScenarioResult, named: &NamedRows) -> Answer {
         Column::text("in", |row: &ScenarioResult| row.record.paused_in.as_deref().map(printable)),
     ];
     columns.extend(named.details([metric::LIFE_AGE_NS, metric::AGEING_FACTOR].map(Column::metric)));
+    // Only a life in real time has response times.
+    let has_failures =
+        |row: &&ScenarioResult| row.metric(metric::SUCCESS_RATIO).is_some_and(|one| one.value < 1.0);
+    if named.is_detailed() || named.shown.iter().any(has_failures) {
+        columns.extend(
+            [metric::RESPONSE_NS_MEAN, metric::RESPONSE_NS_P50, metric::RESPONSE_NS_P99].map(Column::metric),
+        );
+    }
     let notes = named.shown.iter().filter_map(|row| {
         let planned = quantity::count(row.record.life_planned? as f64);
         Some(format!(

@@ -9,9 +9,10 @@ use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::generator::{PhaseRecord, SpanTotals};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
-use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, measure_closed, require_safe};
+use consensus_bench_run::block::{BlockShape, require_safe};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::measure::{disturbances, phase_metrics};
+use consensus_bench_run::measured_part::measured_part;
 use consensus_bench_run::runner::RunError;
 use consensus_bench_run::{ClosedStage, Stage};
 use consensus_bench_run::{OpenLoad, check_tracker};
@@ -28,8 +29,7 @@ const WARM_UP: Duration = Duration::from_millis(500);
 pub(super) const PROBE_COMMANDS: u64 = 100;
 /// The number of rounds in which a closed loop is observed. Each round is one block in the statistics.
 const ROUNDS: f64 = 12.0;
-/// The minimum number of commands per client in a round, so that the round's end, when clients fall idle, has little
-/// weight.
+/// The minimum number of commands per client in a round.
 pub(super) const COMMANDS_PER_CLIENT: u64 = 4;
 /// The time that an observer may take to process its data.
 const STOP_TIMEOUT: Duration = Duration::from_secs(120);
@@ -59,13 +59,16 @@ pub struct LoadRecord {
     pub disturbed: Vec<String>,
 }
 
+/// The CPU time in nanoseconds, if known, and the commits of a part of a load.
+type Part = (Option<u64>, u64);
+
 /// The measurements of a load, with the observer's result.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchedLoad<S> {
     /// The measurements of the load.
     pub record: LoadRecord,
-    /// The CPU time in nanoseconds, if known, and the commits of each part of the load, in chronological order.
-    pub parts: Vec<(Option<u64>, u64)>,
+    /// The parts of the load, in chronological order.
+    pub parts: Vec<Part>,
     /// The replicas' counters.
     pub counters: Counters,
     /// The observer's result.
@@ -150,7 +153,7 @@ fn watch_closed_loop<W, S>(
 ) -> Result<WatchedLoad<S>, ProfileError> {
     let closed = ClosedStage::start(job, &job.scenario, folder)?;
     require_in_this_process(closed.stage())?;
-    closed.round(1, PROBE_COMMANDS, job.limits.start)?;
+    closed.commit(1, PROBE_COMMANDS, job.limits.start)?;
     let per_s = warm_up(&closed, clients)?;
     let least = clients as u64 * COMMANDS_PER_CLIENT;
     let commands = ((per_s * time.as_secs_f64() / ROUNDS) as u64).max(least);
@@ -160,26 +163,43 @@ fn watch_closed_loop<W, S>(
     let snapshot = RuntimeSnapshot::take(&runtime);
     let counted = closed.stage().observe()?.total();
     let watcher = start()?;
-    let condition = StopCondition::from_now(time);
-    let mut blocks = Vec::new();
-    let mut service_ns = 0_u64;
-    while !condition.is_met() {
-        for round in measure_closed(&closed, BlockShape::round(clients, commands))?.rounds {
-            blocks.push((round.cpu_ns, round.commits));
-            // Each client always has one request in flight.
-            service_ns =
-                service_ns.saturating_add(round.took.as_nanos() as u64 * (clients as u64).min(commands));
-        }
-    }
+    let (blocks, mean_response_ns) =
+        measured_part(|| run_until(&closed, clients, commands, &StopCondition::from_now(time)))?;
     let commits = blocks.iter().map(|block| block.1).sum();
     let runtime = snapshot.usage_since(&runtime, Some(commits));
     let seen = stop(watcher)?;
     let counters = closed.stage().observe()?.total() - counted;
     let mut spans = closed.take_spans().unwrap_or_default();
-    spans.add_service_ns(service_ns);
+    spans.add_service_ns((mean_response_ns * commits as f64) as u64);
     require_safe(&closed.check()?)?;
     let record = record_from_blocks(job, &blocks, &spans, runtime, Vec::new());
     Ok(WatchedLoad { record, parts: blocks, counters, seen })
+}
+
+/// Runs the clients until `condition` is met. Returns the CPU time and the commits of each part of the load, and the mean
+/// response time.
+fn run_until(
+    closed: &ClosedStage,
+    clients: usize,
+    commands: u64,
+    condition: &StopCondition,
+) -> Result<(Vec<Part>, f64), RunError> {
+    let read = || (CpuTimes::now(), closed.counts().answered);
+    let mut readings = vec![read()];
+    let running = closed.run(clients, 0, commands)?;
+    running.next_rounds()?;
+    while !condition.is_met() {
+        readings.push(read());
+        running.next_rounds()?;
+    }
+    let requests = running.stop()?;
+    readings.push(read());
+
+    let part = |pair: &[(Option<CpuTimes>, u64)]| {
+        let cpu = pair[1].0.zip(pair[0].0).map(|(after, before)| after - before);
+        (cpu.map(|cpu| cpu.others_ns()), pair[1].1 - pair[0].1)
+    };
+    Ok((readings.windows(2).map(part).collect(), requests.response.mean()))
 }
 
 /// Runs unobserved rounds, and returns the commits per second of the last one.
@@ -187,8 +207,7 @@ pub(super) fn warm_up(closed: &ClosedStage, clients: usize) -> Result<f64, Profi
     let started = Instant::now();
     let mut commands = clients as u64 * COMMANDS_PER_CLIENT;
     loop {
-        let took = closed.round(clients, commands, ROUND_LIMIT)?;
-        let per_s = commands as f64 / took.as_secs_f64().max(1e-9);
+        let per_s = closed.probe(BlockShape::round(clients, commands))?.implied_per_s(clients);
         if started.elapsed() >= WARM_UP || interrupt::requested() {
             return Ok(per_s);
         }

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use consensus_bench_load::generator::burn_ns;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::ledger::Times;
 use consensus_bench_run::ClosedStage;
-use consensus_bench_run::block::{BlockShape, measure_closed, require_safe};
+use consensus_bench_run::block::{BlockShape, MeasuredBlock, measure_closed, require_safe};
 use consensus_bench_run::job::Job;
 use consensus_bench_stats::bootstrap_interval;
 use schemars::JsonSchema;
@@ -52,28 +53,28 @@ impl Sensitivity {
         folder: &Path,
     ) -> Result<Option<Sensitivity>, ProfileError> {
         let closed = ClosedStage::start(job, &job.scenario, folder)?;
-        closed.round(1, PROBE_COMMANDS, job.limits.start)?;
+        closed.commit(1, PROBE_COMMANDS, job.limits.start)?;
         let per_s = warm_up(&closed, clients)?;
         let commands =
             ((per_s * ROUND_DURATION.as_secs_f64()) as u64).max(clients as u64 * COMMANDS_PER_CLIENT);
         let iterations = (EXTRA_COST_SHARE * cpu_ns_per_commit / burn_ns()).max(1.0) as u64;
         let mut ratios = Vec::new();
-        for job in 0..PAIRS {
+        for pair in 0..PAIRS {
             if interrupt::requested() {
                 return Ok(None);
             }
             let round = |more: bool| -> Result<Option<[f64; 3]>, ProfileError> {
                 closed.burn(if more { iterations } else { 0 });
-                let shape = BlockShape { with_latencies: true, ..BlockShape::round(clients, commands) };
-                let block = measure_closed(&closed, shape)?;
-                let cpu = block.cpu_ns_per_commit();
-                Ok(cpu.map(|cpu| [cpu, block.throughput_per_s().recip(), block.summary().p99_ns]))
+                let MeasuredBlock { block, cpu_ns_per_commit, .. } =
+                    measure_closed(&closed, BlockShape::round(clients, commands))?;
+                let p99_ns = block.requests.response.quantile(0.99);
+                Ok(cpu_ns_per_commit.map(|cpu| [cpu, block.throughput_per_s().recip(), p99_ns]))
             };
             // Alternate the order, so that drift affects both kinds of round equally.
-            let first = round(job % 2 == 0)?;
-            let second = round(job % 2 == 1)?;
+            let first = round(pair % 2 == 0)?;
+            let second = round(pair % 2 == 1)?;
             let Some((with, without)) = first.zip(second) else { return Ok(None) };
-            let (with, without) = if job % 2 == 0 { (with, without) } else { (without, with) };
+            let (with, without) = if pair % 2 == 0 { (with, without) } else { (without, with) };
             let [cpu, time, p99] = std::array::from_fn(|of| (with[of] / without[of]).ln());
             ratios.push(LogRatios { cpu, time, p99 });
         }

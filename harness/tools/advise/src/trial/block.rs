@@ -6,7 +6,8 @@ use std::time::Duration;
 use consensus_bench_compare::timings::{WARM_UP_SHARE, open_loop};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Metric;
-use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, require_safe};
+use consensus_bench_load::ledger::Times;
+use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, require_safe, size_rounds};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::measure::disturbances;
 use consensus_bench_run::runner::RunError;
@@ -31,18 +32,20 @@ pub(super) fn sample_closed_loop(
     let limit = length * BLOCK_TIMEOUT_FACTOR + job.limits.grace;
     let pilot =
         BlockShape { limit, ..BlockShape::round(clients, clients as u64 * PILOT_COMMANDS_PER_CLIENT) };
-    let warm_up = pilot.sized_to(&closed, length.mul_f64(WARM_UP_SHARE), MIN_COMMANDS_PER_CLIENT)?;
-    let shape = warm_up.sized_to(&closed, length, MIN_COMMANDS_PER_CLIENT)?;
-    let block = measure_closed(&closed, BlockShape { with_latencies: true, ..shape })?;
+    let warm_up = size_rounds(&closed, pilot, length.mul_f64(WARM_UP_SHARE), MIN_COMMANDS_PER_CLIENT)?;
+    let shape = size_rounds(&closed, warm_up, length, MIN_COMMANDS_PER_CLIENT)?;
+    let measured = measure_closed(&closed, shape)?;
     require_safe(&closed.check()?)?;
-    let summary = block.summary();
-    let run_delay = block.run_delay.map(|ratio| Metric::measured(metric::RUN_DELAY_RATIO, ratio, None, 1));
+
+    let requests = &measured.block.requests;
+    let run_delay =
+        measured.run_delay_share().map(|ratio| Metric::measured(metric::RUN_DELAY_RATIO, ratio, None, 1));
     Ok(Sample {
-        throughput_per_s: block.throughput_per_s(),
-        response_ns_p50: summary.p50_ns,
-        response_ns_p99: summary.p99_ns,
-        cpu_ns_per_commit: block.cpu_ns_per_commit(),
-        success: summary.success,
+        throughput_per_s: measured.block.throughput_per_s(),
+        response_ns_p50: requests.response.quantile(0.5),
+        response_ns_p99: requests.response.quantile(0.99),
+        cpu_ns_per_commit: measured.cpu_ns_per_commit,
+        success: requests.counts.success(),
         disturbed: disturbances(run_delay.as_slice()),
     })
 }

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_data::metric;
 use consensus_bench_data::scenario::{Scenario, StorageConfig};
-use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
+use consensus_bench_run::block::{
+    BlockShape, MeasuredBlock, launch_serving, measure_closed, measure_open, require_safe, size_rounds,
+};
 use consensus_bench_run::runner::RunError;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Microbenchmark, Primitive, Registration};
@@ -141,15 +143,19 @@ fn measure_cell(
 ) -> Result<FittedCell, RunError> {
     let probe = (cell.clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS);
     let length = Duration::from_secs_f64(design.round_s);
-    let shape = BlockShape::round(cell.clients, probe).sized_to(closed, length, 2)?;
+    let shape = size_rounds(closed, BlockShape::round(cell.clients, probe), length, 2)?;
+
     let before = closed.stage().observe()?;
-    let block = measure_closed(closed, BlockShape { rounds: design.rounds, ..shape })?;
-    let after = closed.stage().observe()?;
+    let answered_before = closed.counts().answered;
     // Use wall time if the system reports no CPU time: in an in-memory closed loop the cluster's thread never sleeps.
-    let measured_ns = block.cpu_ns_per_commit().unwrap_or_else(|| 1e9 / block.throughput_per_s());
+    let cost_ns = |one: MeasuredBlock| one.cpu_ns_per_commit.unwrap_or(1e9 / one.block.throughput_per_s());
+    let costs_ns = (0..design.rounds).map(|_| measure_closed(closed, shape).map(cost_ns));
+    let measured_ns = median(&mut costs_ns.collect::<Result<Vec<_>, _>>()?).unwrap_or_default();
+    let after = closed.stage().observe()?;
+
     let delivered = |seen: &Observation| seen.replicas.iter().map(|replica| replica.delivered).sum::<u64>();
     let cell = FittedCell { measured_ns, ..cell };
-    let commits = shape.commands * design.rounds as u64;
+    let commits = closed.counts().answered - answered_before;
     let deliveries = delivered(&after) - delivered(&before);
     Ok(cell.with_work(&(after.total() - before.total()), deliveries, commits))
 }

@@ -10,7 +10,9 @@ use consensus_bench_data::scenario::{
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::Progress;
-use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
+use consensus_bench_run::block::{
+    BlockShape, launch_serving, measure_closed, measure_open, require_safe, size_rounds,
+};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::runner::{RunError, complete};
 use consensus_bench_run::settle::job_of;
@@ -121,12 +123,13 @@ fn closed_block(
     let closed = launch_serving(&job, scenario, folder)?;
     let probe =
         BlockShape::round(clients, (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS));
-    let block =
-        measure_closed(&closed, probe.sized_to(&closed, Duration::from_secs_f64(effort.block_s), 2)?)?;
+    let shape = size_rounds(&closed, probe, Duration::from_secs_f64(effort.block_s), 2)?;
+    let measured = measure_closed(&closed, shape)?;
     require_safe(&closed.check()?)?;
-    let mut values = vec![(ComparedQuantity::Throughput, block.throughput_per_s())];
-    values.extend(block.cpu_ns_per_commit().map(|ns| (ComparedQuantity::PerCpuSecond, 1e9 / ns)));
-    Ok((values, block.run_delay.is_some_and(|share| share > RUN_DELAY_AT_MOST)))
+
+    let mut values = vec![(ComparedQuantity::Throughput, measured.block.throughput_per_s())];
+    values.extend(measured.cpu_ns_per_commit.map(|ns| (ComparedQuantity::PerCpuSecond, 1e9 / ns)));
+    Ok((values, measured.run_delay_share().is_some_and(|share| share > RUN_DELAY_AT_MOST)))
 }
 
 fn leader_crash_work(rate_per_s: f64, for_s: f64) -> Work {
