@@ -1,6 +1,8 @@
 //! The clients of a simulated cluster. They submit requests, collect the answers, and keep the acknowledgements for the
 //! safety check. The loads that are built on them decide what to send and when.
 
+use std::time::Duration;
+
 use consensus_bench_data::results::Safety;
 use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::resources::thread_live_bytes;
@@ -11,13 +13,15 @@ use protocol_core::{
 
 use super::meter;
 use super::meter::simulate;
-use super::simulated::SECOND_NS;
+use super::simulated::{NEVER, SECOND_NS};
 use crate::resources::ThreadHeapCounts;
 use crate::runner::RunError;
 use crate::safety::{Claims, Registers, check_unless_behind, describe_wrong_payload, is_settled, progress};
 
 /// The virtual time without an answer after which the cluster counts as stalled.
-const STALL_TIMEOUT_S: u64 = 600;
+pub(super) const STALL_TIMEOUT_S: u64 = 600;
+/// The time after which a client without a time-out of its own gives a request up, so that a second one fits before a stall.
+pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(STALL_TIMEOUT_S / 2);
 
 /// The virtual time after the last request within which lagging replicas must make progress.
 const SETTLE_TIMEOUT_NS: u64 = 10 * SECOND_NS;
@@ -181,6 +185,27 @@ impl VirtualClients {
             return Err(RunError::Stalled(STALL_TIMEOUT_S));
         }
         Ok(self.take_answers())
+    }
+
+    /// Sends a request now, and returns its answer. Returns `None` if it got none, although the cluster answers the next.
+    pub(crate) fn send_and_wait(&mut self) -> Result<Option<Answered>, RunError> {
+        if let Some(answered) = self.try_request() {
+            return Ok(Some(answered));
+        }
+        self.try_request().map(|_| None).ok_or(RunError::Stalled(STALL_TIMEOUT_S))
+    }
+
+    fn try_request(&mut self) -> Option<Answered> {
+        let id = CommandId(self.submitted);
+        let limit = self.now() + LONGEST_WAIT;
+        self.send(self.now(), NEVER);
+        while self.run_until_answer(limit) {
+            if let Some(answered) = self.take_answers().into_iter().find(|answered| answered.id == id) {
+                return Some(answered);
+            }
+        }
+        self.give_up();
+        None
     }
 
     /// Waits until no request is open.

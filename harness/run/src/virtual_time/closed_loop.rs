@@ -5,10 +5,11 @@
 
 use std::time::Duration;
 
-use consensus_bench_load::ledger::{Ledger, WindowId};
+use consensus_bench_load::generator::LoopLength;
+use consensus_bench_load::ledger::{Ledger, Waits, WindowId};
 use protocol_core::{Answered, Time};
 
-use super::clients::VirtualClients;
+use super::clients::{LONGEST_WAIT, STALL_TIMEOUT_S, VirtualClients};
 use super::record::{OBSERVATIONS, VirtualRecord, enter_answer, enter_time_out};
 use super::simulated::NEVER;
 use crate::measure::{LagSums, Latencies};
@@ -17,6 +18,10 @@ use crate::runner::RunError;
 /// The most rounds for which the load goes on to await the requests of an earlier window. A request that is slower still
 /// may have been starved, and then ends only with the load.
 const MAX_ROUNDS_AFTER_WINDOW: u64 = 4;
+/// The time without an answer after which the cluster is taken to have dropped the requests that their clients gave up.
+const ABANDONED_WAIT: Duration = Duration::from_secs(60);
+/// The most commands to which a loop grows for its slowest answers.
+const MAX_LENGTHENED_COMMANDS: f64 = 500_000.0;
 
 /// Clients that each send their next request when the previous one has ended.
 pub(super) struct VirtualClosedLoop<'a> {
@@ -24,14 +29,19 @@ pub(super) struct VirtualClosedLoop<'a> {
     ledger: Ledger<Latencies>,
     count: u64,
     patience: Patience,
+    is_warming_up: bool,
+    /// The times of the first and of the latest answer. Until there is one, the latter is the start of the loop.
+    first_answer: Option<Time>,
+    latest_answer: Time,
+    /// The waits of the requests that have ended since the window began.
+    waits: Waits,
 }
 
 /// The time for which clients wait for an answer.
 #[derive(Clone, Copy)]
 pub(super) enum Patience {
-    /// They wait indefinitely.
-    Unlimited,
-    /// They give a request up after this time, except in the warm-up. The cluster is not told, and goes on working for it.
+    /// They give a request up after this time, which does not include the cluster's start. The cluster is not told, and goes
+    /// on working for it.
     Timeout(Duration),
     /// The cluster itself ends a request after this time. Gossip may miss a replica, and then no answer would ever come.
     Deadline(Duration),
@@ -51,15 +61,46 @@ pub(super) struct ClosedWindow {
     looks: LagSums,
 }
 
+/// The measurements of a closed loop.
+pub(super) struct ClosedRecord {
+    pub(super) record: VirtualRecord,
+    /// The commits per second that follow from the clients' waits.
+    pub(super) implied_per_s: f64,
+    /// The tail of those waits, in commands.
+    tail_commands: f64,
+}
+
+impl ClosedRecord {
+    /// Returns whether a loop of this length was long enough for its slowest answers.
+    pub(super) fn is_covered_by(&self, length: LoopLength) -> bool {
+        length.covers(self.tail_commands)
+    }
+
+    /// Returns the length with which to repeat a loop that was too short, or `None` if it needs or can get no more.
+    pub(super) fn longer_than(&self, length: LoopLength) -> Option<LoopLength> {
+        let wanted = LoopLength::for_tail(self.tail_commands, MAX_LENGTHENED_COMMANDS);
+        let longer = LoopLength {
+            warm_up: wanted.warm_up.max(length.warm_up),
+            measured: wanted.measured.max(length.measured),
+        };
+        Some(longer).filter(|&longer| longer != length && !self.is_covered_by(length))
+    }
+}
+
 impl<'a> VirtualClosedLoop<'a> {
     /// Sends the first request of each of `count` clients.
     pub(super) fn start(clients: &'a mut VirtualClients, count: usize, patience: Patience) -> Self {
-        let timeout = match patience {
-            Patience::Unlimited => None,
-            Patience::Timeout(timeout) | Patience::Deadline(timeout) => Some(timeout),
+        let (Patience::Timeout(timeout) | Patience::Deadline(timeout)) = patience;
+        let mut load = VirtualClosedLoop {
+            ledger: Ledger::new(Some(timeout), clients.submitted()),
+            count: count as u64,
+            patience,
+            is_warming_up: false,
+            first_answer: None,
+            latest_answer: clients.now(),
+            waits: Waits::default(),
+            clients,
         };
-        let ledger = Ledger::new(timeout, clients.submitted());
-        let mut load = VirtualClosedLoop { clients, ledger, count: count as u64, patience };
         (0..count).for_each(|_| load.send(load.clients.now()));
         load
     }
@@ -67,10 +108,7 @@ impl<'a> VirtualClosedLoop<'a> {
     /// Ends `requests` requests, and keeps up the load until those that were sent meanwhile have ended too. They have
     /// waited for the cluster's start, or behind others that did.
     pub(super) fn warm_up(&mut self, requests: u64) -> Result<(), RunError> {
-        let patience = self.patience;
-        if let Patience::Timeout(_) = patience {
-            self.patience = Patience::Unlimited;
-        }
+        self.is_warming_up = true;
         let mut ended = 0;
         let mut first_after = 0;
         while ended < requests {
@@ -78,7 +116,7 @@ impl<'a> VirtualClosedLoop<'a> {
             ended += self.replace_ended()?;
         }
         self.go_on_while(|ledger| ledger.oldest_open().is_some_and(|oldest| oldest < first_after))?;
-        self.patience = patience;
+        self.is_warming_up = false;
         Ok(())
     }
 
@@ -87,6 +125,7 @@ impl<'a> VirtualClosedLoop<'a> {
         let requests = requests.next_multiple_of(self.count);
         let began = self.clients.now();
         let id = self.ledger.begin_window(Some(Latencies::default()));
+        self.waits = Waits::default();
         let mut window = ClosedWindow { id, duration_ns: 0, looks: LagSums::default() };
         let look_every = (requests / OBSERVATIONS).max(1);
         let mut next_look = look_every;
@@ -109,18 +148,37 @@ impl<'a> VirtualClosedLoop<'a> {
     }
 
     /// Keeps up the load for the window's last requests, and then waits until no request is open.
-    pub(super) fn finish(mut self, window: ClosedWindow) -> Result<VirtualRecord, RunError> {
+    pub(super) fn finish(mut self, window: ClosedWindow) -> Result<ClosedRecord, RunError> {
         let ClosedWindow { id, duration_ns, looks } = window;
         // A single client has no others whose load its last request should meet.
         if self.count > 1 {
             self.go_on_while(|ledger| ledger.is_open(id))?;
         }
-        while self.clients.open() > 0 {
+        while self.ledger.oldest_open().is_some() {
             for ending in self.wait()? {
                 self.end(&ending);
             }
         }
-        Ok(VirtualRecord { latencies: self.ledger.take(id), duration_ns, looks })
+        self.await_abandoned()?;
+
+        // The load may have ended before the slowest answers, so their times tell the tail, and not how often they were
+        // overtaken. A single client is never overtaken.
+        let per_s = self.waits.implied_per_s(self.count as usize);
+        let tail_commands = if self.count > 1 { self.waits.tail().as_secs_f64() * per_s } else { 0.0 };
+        let record = VirtualRecord { latencies: self.ledger.take(id), duration_ns, looks };
+        Ok(ClosedRecord { implied_per_s: per_s * record.counts().success(), record, tail_commands })
+    }
+
+    /// Lets the cluster finish the requests that their clients gave up. If it has dropped some, it must still answer others.
+    fn await_abandoned(&mut self) -> Result<(), RunError> {
+        while self.clients.open() > 0 {
+            if !self.clients.run_until_answer(self.clients.now() + ABANDONED_WAIT) {
+                self.clients.give_up();
+                return self.clients.send_and_wait().map(drop);
+            }
+            self.clients.take_answers();
+        }
+        Ok(())
     }
 
     fn go_on_while(&mut self, awaits: impl Fn(&mut Ledger<Latencies>) -> bool) -> Result<(), RunError> {
@@ -143,13 +201,26 @@ impl<'a> VirtualClosedLoop<'a> {
             (Patience::Timeout(timeout), Some(oldest)) => {
                 // The oldest request may be due in the future, when its client gets the previous answer.
                 let due = Time(NEVER.0 - self.ledger.backlog_ns(NEVER.0));
-                if !self.clients.run_until_answer(due + timeout) {
+                let limit = match (self.is_warming_up, self.first_answer) {
+                    (true, None) => due + LONGEST_WAIT,
+                    (true, Some(first)) => due.max(first) + timeout,
+                    (false, _) => due + timeout,
+                };
+                if !self.clients.run_until_answer(limit) {
                     overdue = Some(Ending::TimeOut(oldest));
                 }
                 self.clients.take_answers()
             }
             _ => self.clients.wait()?,
         };
+
+        let now = self.clients.now();
+        if !answers.is_empty() {
+            self.first_answer.get_or_insert(now);
+            self.latest_answer = now;
+        } else if now >= self.latest_answer + Duration::from_secs(STALL_TIMEOUT_S) {
+            return Err(RunError::Stalled(STALL_TIMEOUT_S));
+        }
         Ok(answers.into_iter().map(Ending::Answer).chain(overdue))
     }
 
@@ -161,10 +232,14 @@ impl<'a> VirtualClosedLoop<'a> {
             Ending::TimeOut(number) => enter_time_out(&mut self.ledger, self.clients, *number, now),
         }?;
         // An answer that is still on its way to the client may arrive after the time-out.
-        Some(match self.patience {
-            Patience::Timeout(_) => Time(end.ended_ns.min((end.due_ns + end.response_ns).max(now.0))),
-            _ => Time(end.ended_ns),
-        })
+        let free_ns = match self.patience {
+            Patience::Timeout(_) if !self.is_warming_up => {
+                end.ended_ns.min((end.due_ns + end.response_ns).max(now.0))
+            }
+            _ => end.ended_ns,
+        };
+        self.waits.add(1, free_ns.saturating_sub(end.due_ns), 0);
+        Some(Time(free_ns))
     }
 
     fn replace(&mut self, ending: &Ending) -> Option<Time> {

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use consensus_bench_data::results::Safety;
+use consensus_bench_load::generator::LoopLength;
 use protocol_core::{Fault, Observation, Protocol, Simulation, SimulationSpec, Time};
 
-use super::clients::VirtualClients;
+use super::clients::{LONGEST_WAIT, VirtualClients};
 use super::closed_loop::{Patience, VirtualClosedLoop};
 use super::open_loop::{VirtualGenerator, VirtualOpenLoop};
 use super::record::VirtualRecord;
@@ -53,32 +54,34 @@ impl VirtualCluster {
 
     /// Measures at least `requests` requests with `clients` in flight, and then waits for those still in flight.
     pub fn closed(&mut self, clients: usize, requests: u64) -> Result<VirtualRecord, RunError> {
-        self.closed_with(clients, requests, Patience::Unlimited)
+        let mut load = VirtualClosedLoop::start(&mut self.clients, clients, Patience::Timeout(LONGEST_WAIT));
+        let window = load.measure(requests)?;
+        let record = load.finish(window)?.record;
+        if clients == 1 {
+            self.idle_response_ns = record.summary().p50_ns as u64;
+        }
+        Ok(record)
     }
 
-    /// Measures like [`closed`](Self::closed), with clients that give a request up after `timeout`.
+    /// Measures like [`closed`](Self::closed), but after a warm-up, with clients that give a request up after `timeout`, and for
+    /// as long as the slowest answers need.
     pub fn closed_within(
         &mut self,
         clients: usize,
         requests: u64,
         timeout: Duration,
     ) -> Result<VirtualRecord, RunError> {
-        self.closed_with(clients, requests, Patience::Timeout(timeout))
-    }
-
-    fn closed_with(
-        &mut self,
-        clients: usize,
-        requests: u64,
-        patience: Patience,
-    ) -> Result<VirtualRecord, RunError> {
-        let mut load = VirtualClosedLoop::start(&mut self.clients, clients, patience);
-        let window = load.measure(requests)?;
-        let record = load.finish(window)?;
-        if clients == 1 {
-            self.idle_response_ns = record.summary().p50_ns as u64;
+        let mut length = LoopLength { warm_up: clients as u64, measured: requests };
+        loop {
+            let mut load = VirtualClosedLoop::start(&mut self.clients, clients, Patience::Timeout(timeout));
+            load.warm_up(length.warm_up)?;
+            let window = load.measure(length.measured)?;
+            let closed = load.finish(window)?;
+            match closed.longer_than(length) {
+                Some(longer) => length = longer,
+                None => return Ok(closed.record),
+            }
         }
-        Ok(record)
     }
 
     /// Returns the response time of the cluster without load.

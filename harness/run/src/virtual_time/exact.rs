@@ -8,6 +8,7 @@ use consensus_bench_data::results::{
 };
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::{metric, topology};
+use consensus_bench_load::generator::LoopLength;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::{Answered, ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
@@ -17,7 +18,7 @@ use super::closed_loop::{Patience, VirtualClosedLoop};
 use super::exact_open;
 use super::flushes::flushes_in_sequence;
 use super::reads::measure_read_costs;
-use super::simulated::{NEVER, spec, uniform_delay};
+use super::simulated::{spec, uniform_delay};
 use super::usage::MachineUsage;
 use crate::costs::{CostModel, doubts_about_costs};
 use crate::job::Job;
@@ -97,7 +98,8 @@ pub(crate) fn answers_of_load(
         }
         CellLoad::Clients(count) => {
             let mut clients = VirtualClients::start(&*job.protocol, spec, job.scenario.payload_bytes)?;
-            let mut closed = VirtualClosedLoop::start(&mut clients, count, Patience::Unlimited);
+            let mut closed =
+                VirtualClosedLoop::start(&mut clients, count, Patience::Timeout(job.scenario.timeout()));
             closed.warm_up(plan.warm_up_commits.max(1))?;
             closed.clients.kept_answers = Some(Vec::new());
             closed.measure(plan.closed_loop_requests(count))?;
@@ -135,6 +137,12 @@ impl Combination<'_> {
     }
 
     fn count(&self) -> Result<(ExactCell, Safety, u64), RunError> {
+        let measured = self.plan.closed_loop_requests(self.clients);
+        self.count_with(LoopLength { warm_up: self.plan.warm_up_commits.max(1), measured })
+    }
+
+    /// Counts a loop of this length, or begins again with a longer one if its slowest answers need that.
+    fn count_with(&self, length: LoopLength) -> Result<(ExactCell, Safety, u64), RunError> {
         let spec = self.spec()?;
         let descriptor = self.job.protocol.descriptor();
         // Gossip may miss a replica, and then no answer would ever come.
@@ -151,18 +159,30 @@ impl Combination<'_> {
                 Patience::Timeout(self.job.scenario.timeout())
             },
         );
-        load.warm_up(self.plan.warm_up_commits.max(1))?;
+        load.warm_up(length.warm_up)?;
         let (before, heap_before) = snapshot(load.clients);
         let sent_before = load.clients.simulation.sent();
         let usage_before = MachineUsage::read(&*load.clients.simulation);
-        let window = load.measure(self.plan.closed_loop_requests(self.clients))?;
+        let window = load.measure(length.measured)?;
         let (after, heap_after) = snapshot(load.clients);
         let variants = load.clients.simulation.sent().since(&sent_before);
         let usage = MachineUsage::read(&*load.clients.simulation);
-        let counted = load.finish(window)?;
+        let closed = load.finish(window)?;
+
+        // The rate of gossip says only how soon clients give up the updates that miss a replica.
+        let is_too_short = !spreads && !closed.is_covered_by(length);
+        if is_too_short && let Some(longer) = closed.longer_than(length) {
+            // The longer run may not repeat a violation.
+            let safety = clients.check()?;
+            let (cell, mut of_longer, events) = self.count_with(longer)?;
+            of_longer.violations.extend(safety.violations);
+            return Ok((cell, of_longer, events));
+        }
+
+        let counted = closed.record;
         let catches_up = !self.plan.recovery && descriptor.order == Order::Total;
         let caught_up_ns = catches_up.then(|| catch_up(&mut clients)).flatten();
-        let recovery_ns = if recovers && !spreads { Some(recover(&mut clients)?) } else { None };
+        let recovery_ns = if recovers && !spreads { recover(&mut clients)? } else { None };
         let churn = if recovers && spreads && !descriptor.particulars.never_restarts {
             Some(clients.churn(self.replicas)?)
         } else {
@@ -192,6 +212,9 @@ impl Combination<'_> {
         };
         metrics.extend(usage.metrics_since(&usage_before, &self.job.scenario, counted.counts().answered));
         metrics.extend(caught_up_ns.map(|ns| Metric::exact(metric::CAUGHT_UP_NS, ns as f64)));
+        if is_too_short {
+            metrics.push(Metric::exact(metric::IMPLIED_PER_S, closed.implied_per_s));
+        }
         let mut safety = clients.check()?;
         let is_smallest = self.plan.replicas.iter().all(|&size| size >= self.replicas);
         if is_smallest {
@@ -236,8 +259,8 @@ fn catch_up(clients: &mut VirtualClients) -> Option<u64> {
 }
 
 /// Crashes the leader, or without a leader the replica that would get the next command. Returns the time until a
-/// command sent at that moment is committed.
-fn recover(clients: &mut VirtualClients) -> Result<u64, RunError> {
+/// command sent at that moment is committed, or `None` if the cluster drops that command.
+fn recover(clients: &mut VirtualClients) -> Result<Option<u64>, RunError> {
     // Look up the leader now, not at the end of the counting, because leadership may rotate.
     let now = clients.simulation.observe();
     let crashed = clients.now();
@@ -245,7 +268,5 @@ fn recover(clients: &mut VirtualClients) -> Result<u64, RunError> {
     let leader = now.leader.or(clients.has_registers().then_some(turn));
     let Some(leader) = leader else { return Err(RunError::NoLeader(Default::default())) };
     clients.simulation.inject(Fault::Crash(leader))?;
-    clients.send(crashed, NEVER);
-    clients.drain()?;
-    Ok(clients.now().0 - crashed.0)
+    Ok(clients.send_and_wait()?.map(|_| clients.now().0 - crashed.0))
 }

@@ -101,8 +101,7 @@ fn warm_clients(job: &Job, spec: &SimulationSpec, way: &ReadMode) -> Result<Virt
     let spec = SimulationSpec { settings, ..spec.clone() };
     let mut clients = VirtualClients::start(&*job.protocol, &spec, job.scenario.payload_bytes)?;
     for _ in 0..WARM_UP_REQUESTS {
-        clients.send(clients.now(), NEVER);
-        clients.wait()?;
+        clients.send_and_wait()?;
     }
     Ok(clients)
 }

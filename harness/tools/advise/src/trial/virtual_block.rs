@@ -23,8 +23,6 @@ fn measure_on_this_thread(trial: &Trial, job: &Job, seed: u64) -> Result<Sample,
     let sent_before = cluster.sent();
     let record = match trial.load {
         LoadKind::Closed { clients } => {
-            // Fill the pipeline first: the steady state begins only when every client has a request in flight.
-            cluster.closed(clients, clients as u64)?;
             cluster.closed_within(clients, plan.closed_loop_requests(clients), job.scenario.timeout())?
         }
         LoadKind::Open { rate_per_s } => cluster.open(&VirtualOpenLoop {
