@@ -43,6 +43,7 @@ use consensus_bench_explore::command as explore;
 use consensus_bench_gate::command::{calibrate_gate, coverage, gate, prove};
 use consensus_bench_history::command as history;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_load::reference;
 use consensus_bench_model::command::{accuracy, check, model, quorums, validate};
 use consensus_bench_process::child;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_USAGE, final_code, with_final_code};
@@ -216,6 +217,9 @@ enum Subcommands {
 /// let code = consensus_bench::cli::main(&suite);
 /// ```
 pub fn main(suite: &Suite) -> ExitCode {
+    if let Some(code) = play_planted_role() {
+        return code;
+    }
     if std::env::var_os(child::VARIABLE).is_some() {
         return match manifests::extend_suite(suite) {
             Ok(suite) => crate::child_requests::take_over(&suite).unwrap_or(ExitCode::FAILURE),
@@ -251,6 +255,9 @@ pub fn main(suite: &Suite) -> ExitCode {
 pub fn main_with_flags<Flags: clap::Args>(
     suite: impl FnOnce(Vec<Flags>) -> Result<Suite, String>,
 ) -> ExitCode {
+    if let Some(code) = play_planted_role() {
+        return code;
+    }
     if std::env::var_os(child::VARIABLE).is_some() {
         return suite(Vec::new())
             .map_or_else(|error| report_failure(Failure::usage(error)).into(), |suite| main(&suite));
@@ -269,6 +276,14 @@ pub fn main_with_flags<Flags: clap::Args>(
         run_command(&suite, command, definition)
     };
     with_final_code(|| run().unwrap_or_else(report_failure))
+}
+
+/// Runs this process as the planted replica program or server, if their manifest has started it.
+fn play_planted_role() -> Option<ExitCode> {
+    Some(match reference::play_role()? {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => report_failure(Failure::tool(error.to_string())).into(),
+    })
 }
 
 /// Parses this process's arguments, or exits.

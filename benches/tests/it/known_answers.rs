@@ -1,7 +1,10 @@
 //! Tests the measurements against the configured properties of the protocol `reference`, as far as the results are the
 //! same on every machine. `calibrate accuracy` checks the rest.
 
+use std::path::Path;
+
 use consensus_bench_data::results::{RunResults, ScenarioResult};
+use consensus_bench_load::reference::{program_manifest, server_manifest};
 
 use crate::place::{Place, text};
 
@@ -48,14 +51,31 @@ timeout_ms = 5000
 measure = { kind = "virtual_fault_tolerance", topology = "lan", rate_per_s = 2000, clients = 10, for_s = 1, seeds = 1, fault = [{ kind = "crash", target = "leader" }] }
 
 [[scenario]]
+name = "shares"
+replicas = 1
+arrivals = "constant"
+timeout_ms = 2000
+phase = [{ kind = "steady", requests = 200, rate_per_s = 400 }]
+
+[[scenario]]
+name = "failover"
+storage = "wal"
+timeout_ms = 60000
+measure = { kind = "fault_tolerance", rate_per_s = 200, cycles = 2, fault = [{ kind = "crash", target = "leader" }] }
+
+[[scenario]]
 name = "floor"
 timeout_ms = 60000
 phase = [{ kind = "steady", duration_s = 0.5, rate_per_s = 200 }]
 "#;
 
 fn run(arguments: &str) -> ScenarioResult {
-    let json =
-        Place::with("s.toml", SCENARIOS).says(&format!("run -q --file s.toml --format json {arguments}"));
+    let place = Place::with("s.toml", SCENARIOS);
+    let executable = Path::new(env!("CARGO_BIN_EXE_consensus-bench"));
+    std::fs::write(place.path().join("program.toml"), program_manifest(executable)).unwrap();
+    std::fs::write(place.path().join("server.toml"), server_manifest(executable)).unwrap();
+
+    let json = place.says(&format!("run -q --file s.toml --format json {arguments}"));
     serde_json::from_str::<RunResults>(&json).unwrap().results.remove(0)
 }
 
@@ -130,6 +150,23 @@ fn planted_silences_are_the_outage_and_the_late_requests_in_virtual_time() {
         assert_near(value(&result, "crash_leader_unavailability_ns"), 200e6, 0.05);
         assert_eq!(value(&result, "crash_leader_availability_ratio"), 1.0);
         assert_near(value(&result, "crash_leader_on_time_ratio"), on_time, 0.03);
+    }
+}
+
+#[test]
+fn each_planted_system_fails_and_ignores_its_share_of_the_requests() {
+    for system in ["reference", "./program.toml", "./server.toml"] {
+        let planted = "--set failing_percent=10 --set unanswered_percent=15";
+        let result = run(&format!("--scenario shares --protocol {system} {planted}"));
+        assert_near(value(&result, "success_ratio"), 0.75, 0.02);
+    }
+}
+
+#[test]
+fn the_planted_program_and_server_keep_their_writes_when_the_leader_crashes() {
+    for system in ["./program.toml", "./server.toml"] {
+        let result = run(&format!("--scenario failover --protocol {system}"));
+        assert_eq!(result.commands_lost(), Some(0), "{system}");
     }
 }
 

@@ -118,7 +118,7 @@ impl Replica for NoOpReplica {
 
 /// A command on its way to the follower, or the empty answer.
 #[derive(Clone)]
-pub(crate) struct RoundTrip(Option<Command>);
+struct RoundTrip(Option<Command>);
 
 impl Message for RoundTrip {}
 

@@ -1,239 +1,52 @@
-//! The replica of the reference protocol.
+//! The planted node as a library's replica.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
 use std::task::Waker;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use bytes::Bytes;
 use protocol_core::{
-    Boot, Command, Effects, Input, Rejection, Replica, ReplicaId, Slot, SyncToken, Time, TimerId, View,
-    locked,
+    Command, CommandId, Effects, Input, Message, MessageKind, Rejection, Replica, ReplicaId, Slot, SyncToken,
+    Time, TimerId, View, Wire, WireError,
 };
 
-use super::{AGEING_START_COMMANDS, PAUSE_EVERY, growing_work_ns};
-use crate::machine::{fixed_computation_ns, thread_cpu_ns};
-use crate::no_op::RoundTrip;
+use super::node::{Host, Node, Timer};
+use super::settings::DELAY;
+use super::shared_log::MemoryLog;
 
-/// The interval at which followers read the shared log.
-const CATCH_UP_INTERVAL: Duration = Duration::from_millis(10);
-const CATCH_UP: TimerId = TimerId(0);
-const RELEASE: TimerId = TimerId(1);
 /// The final part of a wait that is polled, because real-time timers are up to 2 ms late.
 const POLLED_NS: u64 = 3_000_000;
 
-/// The approximate duration of the fixed computation.
-const COMPUTATION_NS: u64 = 35_000;
-
-/// The planted properties.
-#[derive(Clone, Copy)]
-pub(super) struct PlantedProperties {
-    /// The work per command of a young replica and of an old replica.
-    pub(super) work_ns: [u64; 2],
-    /// Whether the work is a fixed computation instead of a fixed time. A computation scales with the machine's speed,
-    /// which a long-life run expects.
-    pub(super) computes: bool,
-    pub(super) growth_law: u8,
-    pub(super) pause_ns: u64,
-    pub(super) flushes: u64,
-    pub(super) kept_commands: u64,
-    /// The delays of ordinary commands and of commands in the tail.
-    pub(super) delays_ns: [u64; 2],
-    pub(super) tail_share: f64,
-    pub(super) kept_bytes: usize,
-    pub(super) silence_ns: u64,
-    /// The period with which the outage recurs, or 0 for a single outage.
-    pub(super) silence_period_ns: u64,
-}
-
-/// The state that all replicas of a cluster share.
-#[derive(Default)]
-pub(super) struct SharedLog {
-    view: u64,
-    /// The log. It stays empty with a single replica, so that the replica uses only the planted memory.
-    log: Vec<Command>,
-}
-
 pub(super) struct ReferenceReplica {
-    id: ReplicaId,
-    replicas: u64,
-    planted: PlantedProperties,
-    shared: Arc<Mutex<SharedLog>>,
+    node: Node<MemoryLog>,
     /// The waker for polling, or `None` in virtual time, where timers are exact.
     waker: Option<Waker>,
-    /// The queues of ordinary commands and of commands in the tail. Each entry has the time and the number of completed
-    /// flushes from which the command may be applied.
-    held: [VecDeque<(u64, u64, Command)>; 2],
-    /// The numbers of requested and of completed flushes.
-    syncs: u64,
-    synced: u64,
-    /// Planted work that is not done yet.
-    owed_ns: u64,
-    accepted: u64,
-    applied: u64,
-    /// The former leader while it is down, with the time of its crash.
-    crashed: Option<(ReplicaId, u64)>,
-    kept: Vec<Vec<u8>>,
 }
 
 impl ReferenceReplica {
-    pub(super) fn new(
-        boot: &Boot<Command>,
-        planted: PlantedProperties,
-        shared: Arc<Mutex<SharedLog>>,
-    ) -> Self {
-        ReferenceReplica {
-            id: boot.id,
-            replicas: boot.replicas as u64,
-            planted,
-            shared,
-            waker: None,
-            held: Default::default(),
-            syncs: 0,
-            synced: 0,
-            owed_ns: 0,
-            accepted: 0,
-            applied: 0,
-            crashed: None,
-            kept: Vec::new(),
-        }
-    }
-
-    fn leader_of(&self, view: u64) -> ReplicaId {
-        ReplicaId((view % self.replicas) as u32)
-    }
-
-    fn leader(&self) -> ReplicaId {
-        self.leader_of(locked(&self.shared).view)
-    }
-
-    /// Enters the shared view and applies the new entries of the shared log.
-    fn catch_up(&mut self, effects: &mut Effects<Self>) {
-        let shared = locked(&self.shared);
-        effects.new_view(View(shared.view), Some(self.leader_of(shared.view)));
-        for command in shared.log.iter().skip(self.applied as usize) {
-            effects.deliver(Slot(self.applied), command.clone());
-            self.applied += 1;
-        }
-    }
-
-    /// Takes over immediately if this replica follows the crashed leader `peer`. The outage is then the planted
-    /// silence, and not the clients' search for a leader.
-    fn take_over_from(&mut self, now: Time, peer: ReplicaId, effects: &mut Effects<Self>) {
-        let view = locked(&self.shared).view;
-        if (self.leader_of(view), self.leader_of(view + 1)) == (peer, self.id) {
-            locked(&self.shared).view += 1;
-            self.crashed = Some((peer, now.0));
-            self.catch_up(effects);
-        }
-    }
-
-    fn accept_commands(&mut self, now: Time, commands: Vec<Command>, effects: &mut Effects<Self>) {
-        let leader = self.leader();
-        if leader != self.id {
-            let rejection = |command: Command| Rejection { command: command.id(), leader: Some(leader) };
-            return commands.into_iter().for_each(|command| effects.reject(rejection(command)));
-        }
-        effects.proposed();
-        let before = self.accepted;
-        let count = commands.len() as u64;
-        self.owed_ns += self.planted.work_ns[usize::from(before >= AGEING_START_COMMANDS)] * count;
-        if self.planted.computes {
-            (0..self.owed_ns / COMPUTATION_NS).for_each(|_| _ = fixed_computation_ns());
-            self.owed_ns %= COMPUTATION_NS;
-        } else {
-            burn_cpu(std::mem::take(&mut self.owed_ns));
-        }
-        if (before + count) / PAUSE_EVERY > before / PAUSE_EVERY {
-            burn_cpu(self.planted.pause_ns);
-        }
-        self.retain_memory(
-            self.planted.kept_bytes * count.min(self.planted.kept_commands.saturating_sub(before)) as usize,
-        );
-        // A flush in progress began before these commands arrived, so it does not count.
-        let flushes = if self.planted.flushes > 0 { self.syncs + self.planted.flushes } else { 0 };
-        for command in commands {
-            // The tail is spread evenly, so that every range of commands has its exact share.
-            let in_tail = |commands: u64| (commands as f64 * self.planted.tail_share) as usize;
-            let class = (in_tail(self.accepted + 1) - in_tail(self.accepted)).min(1);
-            self.held[class].push_back((now.0 + self.planted.delays_ns[class], flushes, command));
-            self.accepted += 1;
-            burn_cpu(growing_work_ns(self.planted.growth_law, self.held[class].len()));
-        }
-    }
-
-    /// Retains `bytes` of memory in pages, so that the bookkeeping overhead is negligible.
-    fn retain_memory(&mut self, mut bytes: usize) {
-        const PAGE_BYTES: usize = 4096;
-        while bytes > 0 {
-            match self.kept.last_mut().filter(|page| page.len() < PAGE_BYTES) {
-                Some(page) => {
-                    let added = bytes.min(PAGE_BYTES - page.len());
-                    page.resize(page.len() + added, 1);
-                    bytes -= added;
-                }
-                None => self.kept.push(Vec::with_capacity(PAGE_BYTES)),
-            }
-        }
-    }
-
-    /// Returns the end of the current silence, if any.
-    fn silent_until(&self, now: Time) -> Option<u64> {
-        let since_crash = now.0 - self.crashed?.1;
-        let since_start = since_crash.checked_rem(self.planted.silence_period_ns).unwrap_or(since_crash);
-        (since_start < self.planted.silence_ns).then(|| now.0 - since_start + self.planted.silence_ns)
-    }
-
-    fn apply_due_commands(&mut self, now: Time, effects: &mut Effects<Self>) {
-        for held in &mut self.held {
-            let due =
-                held.iter().take_while(|(due_ns, flushes, _)| *due_ns <= now.0 && *flushes <= self.synced);
-            let due = due.count();
-            for (.., command) in held.drain(..due) {
-                if self.replicas > 1 {
-                    locked(&self.shared).log.push(command.clone());
-                }
-                effects.deliver(Slot(self.applied), command);
-                self.applied += 1;
-            }
-        }
-    }
-
-    /// Starts the next flush if a command needs one and no flush is in progress.
-    fn sync(&mut self, effects: &mut Effects<Self>) {
-        let waiting =
-            self.held.iter().filter_map(VecDeque::back).find(|(_, flushes, _)| *flushes > self.syncs);
-        if let Some((.., command)) = waiting.filter(|_| self.syncs == self.synced) {
-            self.syncs += 1;
-            effects.persist(command.clone());
-            effects.sync(SyncToken(self.syncs));
-        }
-    }
-
-    fn wake_in(&self, wait_ns: u64, effects: &mut Effects<Self>) {
-        match &self.waker {
-            Some(waker) if wait_ns <= POLLED_NS => waker.wake_by_ref(),
-            Some(_) => effects.set_timer(RELEASE, Duration::from_nanos(wait_ns - POLLED_NS)),
-            None => effects.set_timer(RELEASE, Duration::from_nanos(wait_ns)),
-        }
+    pub(super) fn new(node: Node<MemoryLog>) -> Self {
+        ReferenceReplica { node, waker: None }
     }
 }
 
 impl Replica for ReferenceReplica {
-    type Message = RoundTrip;
+    type Message = Packet;
     type Record = Command;
 
-    fn step(&mut self, now: Time, input: Input<RoundTrip>, effects: &mut Effects<Self>) {
+    fn step(&mut self, now: Time, input: Input<Packet>, effects: &mut Effects<Self>) {
+        let host = &mut Driver { effects, waker: self.waker.as_ref() };
         match input {
-            Input::Start | Input::Timer(CATCH_UP) => {
-                self.catch_up(effects);
-                if self.replicas > 1 {
-                    effects.set_timer(CATCH_UP, CATCH_UP_INTERVAL);
+            Input::Start => self.node.start(now.0, host),
+            Input::Timer(id) => {
+                if let Some(timer) = Timer::from_number(id.0.into()) {
+                    self.node.on_timer(now.0, timer, host);
                 }
             }
-            Input::Requests(commands) => self.accept_commands(now, commands, effects),
-            Input::Synced(token) => self.synced = token.0,
-            Input::Link { peer, up: false } => self.take_over_from(now, peer, effects),
-            Input::Link { peer, up: true } => self.crashed = self.crashed.filter(|(down, _)| *down != peer),
+            Input::Requests(commands) => self.node.on_requests(now.0, commands, host),
+            Input::Synced(token) => self.node.on_synced(token.0),
+            Input::Link { peer, up } => self.node.on_link(now.0, peer, up, host),
+            Input::Tune { name, value } if name == DELAY.name => {
+                self.node.planted.delays_ns[0] = (value * 1e3).round() as u64;
+            }
             _ => {}
         }
     }
@@ -243,29 +56,84 @@ impl Replica for ReferenceReplica {
     }
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
-        // A leader that was cut off and replaced drops its pending commands.
-        if self.replicas > 1 && self.leader() != self.id {
-            return self.held.iter_mut().for_each(VecDeque::clear);
-        }
-        let silent_until = self.silent_until(now);
-        if silent_until.is_none() {
-            self.apply_due_commands(now, effects);
-        }
-        self.sync(effects);
-        let flushed = self.held.iter().filter_map(|held| held.front().filter(|first| first.1 <= self.synced));
-        if let Some(due_ns) = flushed.map(|first| first.0).min() {
-            self.wake_in(silent_until.unwrap_or(due_ns) - now.0, effects);
-        }
+        self.node.flush(now.0, &mut Driver { effects, waker: self.waker.as_ref() });
     }
 }
 
-/// Spends `cpu_ns` of CPU time. Time without a core does not count if the system reports the thread's CPU time.
-fn burn_cpu(cpu_ns: u64) {
-    if cpu_ns == 0 {
-        return;
+/// The contract's driver, as the host of a node.
+struct Driver<'a> {
+    effects: &'a mut Effects<ReferenceReplica>,
+    waker: Option<&'a Waker>,
+}
+
+impl Host for Driver<'_> {
+    fn enter_view(&mut self, view: u64, leader: ReplicaId) {
+        self.effects.new_view(View(view), Some(leader));
     }
-    let start = Instant::now();
-    let clock = || thread_cpu_ns().unwrap_or_else(|| start.elapsed().as_nanos() as u64);
-    let until = clock() + cpu_ns;
-    while clock() < until {}
+
+    fn propose(&mut self, commands: u64, signatures: u64) {
+        self.effects.proposed_batch(commands);
+        if signatures > 0 {
+            self.effects.signed(signatures);
+            self.effects.verified(2 * signatures);
+            self.effects.maced(3 * signatures);
+        }
+    }
+
+    fn deliver(&mut self, slot: Slot, command: Command) {
+        self.effects.deliver(slot, command);
+    }
+
+    fn acknowledge(&mut self, slot: Slot, command: Command) {
+        self.effects.reply(command.id(), slot, 0);
+    }
+
+    fn reject(&mut self, command: CommandId, leader: Option<ReplicaId>) {
+        self.effects.reject(Rejection { command, leader });
+    }
+
+    fn send(&mut self, to: ReplicaId, command: Option<&Command>) {
+        self.effects.send(to, Packet(command.cloned()));
+    }
+
+    fn sync(&mut self, token: u64, command: &Command) {
+        self.effects.persist(command.clone());
+        self.effects.sync(SyncToken(token));
+    }
+
+    fn set_timer(&mut self, timer: Timer, mut after_ns: u64) {
+        if let (Timer::Release, Some(waker)) = (timer, self.waker) {
+            if after_ns <= POLLED_NS {
+                return waker.wake_by_ref();
+            }
+            after_ns -= POLLED_NS;
+        }
+        self.effects.set_timer(TimerId(timer as u32), Duration::from_nanos(after_ns));
+    }
+}
+
+/// A copy of a command, or an empty heartbeat.
+#[derive(Clone)]
+pub(super) struct Packet(Option<Command>);
+
+impl Message for Packet {
+    fn kind(&self) -> MessageKind {
+        if self.0.is_some() { MessageKind::Protocol } else { MessageKind::Heartbeat }
+    }
+}
+
+impl Wire for Packet {
+    fn encode(&self, buffer: &mut Vec<u8>) {
+        if let Some(command) = &self.0 {
+            command.encode(buffer);
+        }
+    }
+
+    fn decode(bytes: Bytes) -> Result<Self, WireError> {
+        Ok(Packet(if bytes.is_empty() { None } else { Some(Command::decode(bytes)?) }))
+    }
+
+    fn encoded_len(&self) -> usize {
+        self.0.as_ref().map_or(0, Command::encoded_len)
+    }
 }

@@ -16,8 +16,8 @@ use consensus_bench_data::summary::{AVAILABILITY, MEMORY_COMMANDS, ON_TIME, ON_T
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::reference::{
-    AGEING, AGEING_START_COMMANDS, DELAY, FLUSHES, GROWTH, KEPT, KEPT_COMMANDS, PAUSE, REFERENCE, SILENCE,
-    SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK, growing_work_ns,
+    AGEING, DELAY, FLUSHES, GROWTH, KEPT, KEPT_COMMANDS, PAUSE, REFERENCE, SILENCE,
+    SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK, YOUNG_COMMANDS, growing_work_ns,
 };
 use consensus_bench_run::job::Job;
 use consensus_bench_run::job::Limits;
@@ -144,7 +144,7 @@ pub(crate) fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>
     let sustained = experiment("throughput", &[WORK], &[sustained])?.without_ramp();
 
     let ageing = 1.0 + value(AGEING) / 100.0;
-    let kept_commands = AGEING_START_COMMANDS as f64 / 10.0;
+    let kept_commands = YOUNG_COMMANDS.default / 10.0;
     let life_answers = [
         known("longest pause", metric::LONGEST_PAUSE_NS, value(PAUSE) * 1e6, LOOSE_TOLERANCE),
         known(
