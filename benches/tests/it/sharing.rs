@@ -1,8 +1,8 @@
-//! Tests that what is made for other people holds no hook's text and no private path.
+//! Tests that what is made for other people holds no hook's text, no server's log and no private path.
 
 use std::fs;
 
-use crate::place::Place;
+use crate::place::{Place, text};
 
 const SCENARIO: &str = "[[scenario]]\nname = 'hooked'\nhooks = { pre = ['true made-up-token'] }\n\
                         phase = [{ kind = 'steady', duration_s = 0.2, rate_per_s = 100 }]\n\
@@ -40,14 +40,49 @@ fn nothing_that_is_shared_has_a_hook_or_a_private_path() {
     files.extend(fs::read_dir(&shared).unwrap().map(|entry| entry.unwrap().path()));
     assert_eq!(files.len(), 8);
     for file in files {
-        let text = fs::read_to_string(&file).unwrap();
+        let content = fs::read_to_string(&file).unwrap();
         for secret in [
             "made-up-token",
             "folder/",
             place.path().to_str().unwrap(),
             env!("CARGO_BIN_EXE_consensus-bench"),
         ] {
-            assert!(!text.contains(secret), "{} has {secret}", file.display());
+            assert!(!content.contains(secret), "{} has {secret}", file.display());
         }
     }
+}
+
+#[test]
+fn the_log_of_a_failed_server_stays_in_the_terminal_and_in_the_results() {
+    const PASSWORD: &str = "made-up-password";
+    let place = Place::with(
+        "s.toml",
+        "[[scenario]]\nname = 's'\nphase = [{ kind = 'steady', duration_s = 1, rate_per_s = 9 }]",
+    );
+    let manifest = "format = 1\nname = 'talks'\nfamily = 'raft'\n[server]\nclient = 'lines'\n\
+                    acknowledged = 'one-node'\nheartbeat_ms = 100\nelection_ms = 1000\n\
+                    command = ['sh', 'server.sh', '{host}', '{client_port}', '{folder}']";
+    fs::write(place.path().join("talks.toml"), manifest).unwrap();
+    fs::write(place.path().join("server.sh"), format!("echo error: {PASSWORD}; echo bye {PASSWORD}; exit 3"))
+        .unwrap();
+
+    let run = place.run("run -q --file s.toml --protocol ./talks.toml,raft-rs --format json");
+    assert!(text(&run.stderr).contains(PASSWORD), "{}", text(&run.stderr));
+    assert!(text(&run.stdout).contains(PASSWORD));
+
+    // Older results quote a log without marks.
+    let older = text(&run.stdout).replace("its log: «", "").replace('»', "");
+    fs::write(place.path().join("older.json"), older).unwrap();
+    for (arguments, file) in [
+        ("report latest", "report.html"),
+        ("report ./older.json", "older.html"),
+        ("report ./older.json latest", "compare.html"),
+        ("receipt latest", "receipt.json"),
+        ("history export --format json", "history.json"),
+    ] {
+        place.run(&format!("{arguments} --output {file}"));
+        let shared = fs::read_to_string(place.path().join(file)).unwrap();
+        assert!(!shared.contains(PASSWORD), "{file}");
+    }
+    assert!(fs::read_to_string(place.path().join("report.html")).unwrap().contains("exit status: 3"));
 }

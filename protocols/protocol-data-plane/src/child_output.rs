@@ -15,6 +15,8 @@ const TAIL_BYTES: usize = 64 << 10;
 /// Longer lines are searched for errors in pieces of this size.
 const MAX_LINE_BYTES: usize = 8 << 10;
 const LAST_LINES: usize = 5;
+/// The words before output that is a single line.
+const ONLY_LINE: &str = "it printed: ";
 /// The phrases with which runtimes report a crash. They may follow other output that has not ended its line.
 const CRASH_PHRASES: [&str; 5] =
     ["panic: ", " panicked at ", "Exception in thread ", "terminate called ", ": Assertion "];
@@ -87,6 +89,15 @@ impl ChildOutput {
         find_known_cause(&self.text()).or_else(|| self.last_lines().pop())
     }
 
+    /// Returns the summary of a node's output, marked by [`quote_log`].
+    pub fn as_log(&self) -> String {
+        let summary = self.to_string();
+        if self.last_lines().is_empty() {
+            return summary;
+        }
+        quote_log(summary.strip_prefix(ONLY_LINE).unwrap_or(&summary))
+    }
+
     /// Returns the first error, the first crash and the likely cause. The first error of a server may be harmless.
     fn errors(&self) -> Vec<String> {
         let found = self.first_errors();
@@ -113,7 +124,7 @@ impl fmt::Display for ChildOutput {
         match &lines[..] {
             [] => return f.write_str("it printed nothing"),
             [only] if !self.has_gap && self.text().len() <= only.len() + 2 => {
-                return write!(f, "it printed: {only}");
+                return write!(f, "{ONLY_LINE}{only}");
             }
             _ => {}
         }
@@ -135,6 +146,12 @@ impl fmt::Display for ChildOutput {
         }
         write!(f, "last lines: {}", lines.join(" | "))
     }
+}
+
+/// Quotes lines of a node's log in a message. They may hold a password, so pages and exports leave out what is between
+/// these marks.
+pub fn quote_log(lines: &str) -> String {
+    format!("its log: «{}»", lines.replace('«', "<<").replace('»', ">>"))
 }
 
 /// The search for the first error and the first crash.
@@ -294,5 +311,11 @@ mod tests {
         ] {
             assert_eq!(output_of(printed, 3).to_string(), shown);
         }
+    }
+
+    #[test]
+    fn a_log_cannot_end_its_own_quotation() {
+        assert_eq!(output_of("user «ann» key", 3).as_log(), "its log: «user <<ann>> key»");
+        assert_eq!(output_of("", 3).as_log(), "it printed nothing");
     }
 }

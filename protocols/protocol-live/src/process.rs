@@ -137,7 +137,7 @@ impl Processes {
         let remedy = if status.success() { " (a node's command must stay in the foreground)" } else { "" };
         Some(
             report
-                .get_or_insert_with(|| format!("{whose}{status}{remedy}; {}", capture.after_exit()))
+                .get_or_insert_with(|| format!("{whose}{status}{remedy}; {}", capture.after_exit().as_log()))
                 .clone(),
         )
     }
@@ -226,15 +226,15 @@ mod tests {
         };
         assert_eq!(
             exit_of((0, 0), "echo error: old; exit 3").unwrap(),
-            "exit status: 3; it printed: error: old"
+            "exit status: 3; its log: «error: old»"
         );
         assert_eq!(
             exit_of((0, 0), "echo new").unwrap(),
-            "exit status: 0 (a node's command must stay in the foreground); it printed: new"
+            "exit status: 0 (a node's command must stay in the foreground); its log: «new»"
         );
         assert_eq!(exit_of((1, 1), "echo done"), None);
         let failed = exit_of((1, 2), "echo lost; exit 4").unwrap();
-        assert_eq!(failed, "an auxiliary process ended: exit status: 4; it printed: lost");
+        assert_eq!(failed, "an auxiliary process ended: exit status: 4; its log: «lost»");
     }
 
     #[test]

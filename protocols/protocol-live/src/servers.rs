@@ -191,7 +191,7 @@ impl Servers {
     /// Returns the report of a server's exit, if the last poll found it gone below a wrapper.
     pub(crate) fn exit_below_wrapper(&self, id: ReplicaId) -> Option<String> {
         let has_exited = locked(&self.wrapped).get(&id)?.has_exited();
-        let output = || self.processes.output_of_node(id.index());
+        let output = || self.processes.output_of_node(id.index()).as_log();
         has_exited.then(|| format!("the server exited, but its wrapper still runs; {}", output()))
     }
 

@@ -1,12 +1,14 @@
 //! The link from a run's page to Criterion's own report. The run's folder keeps the report's place in `criterion.json`.
 
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use consensus_bench_data::files::{Document, FileError};
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
 const FILE: &str = "criterion.json";
+/// The number of parts of `target/criterion/report/index.html`.
+const PARTS_IN_PROJECT: usize = 4;
 const DOCUMENT: Document = Document { what: "link to Criterion's report", version: 1 };
 
 #[derive(Serialize, Deserialize)]
@@ -30,18 +32,22 @@ pub(crate) fn read(folder: &Path) -> Result<Option<PathBuf>, FileError> {
 }
 
 /// Renders the link to Criterion's `report` for a page that is written to `path`. There is none if it would lead
-/// through the root folder, and so spell out a private path.
+/// through the root folder or into another project, and so spell out a private path.
 pub(crate) fn link(report: &Path, path: &Path) -> Option<Markup> {
     let folder = std::path::absolute(path).ok()?.parent()?.to_owned();
     if folder.canonicalize().ok()?.components().nth(1) != report.canonicalize().ok()?.components().nth(1) {
         return None;
     }
+    let way = relative(&folder, report)?;
+    if way.components().filter(|part| matches!(part, Component::Normal(_))).count() > PARTS_IN_PROJECT {
+        return None;
+    }
+
     let encoded = |&byte: &u8| match byte {
         _ if byte.is_ascii_alphanumeric() || b"/.-_".contains(&byte) => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),
     };
-    let address: String =
-        relative(&folder, report)?.as_os_str().as_encoded_bytes().iter().map(encoded).collect();
+    let address: String = way.as_os_str().as_encoded_bytes().iter().map(encoded).collect();
     Some(html! {
         a href=(address) title="It shows the newest samples of every benchmark that Criterion has timed." {
             "Criterion's report"
@@ -84,5 +90,17 @@ mod tests {
 
         std::fs::remove_file(&report).unwrap();
         assert!(!page(&material()).contains("Criterion"));
+    }
+
+    #[test]
+    fn no_link_names_the_folders_of_a_project() {
+        let home = tempfile::tempdir().unwrap();
+        let project = home.path().join("bank");
+        let report = project.join("target/criterion/report/index.html");
+        std::fs::create_dir_all(report.parent().unwrap()).unwrap();
+        std::fs::write(&report, "").unwrap();
+
+        assert!(link(&report, &project.join("page.html")).is_some());
+        assert!(link(&report, &home.path().join("page.html")).is_none());
     }
 }

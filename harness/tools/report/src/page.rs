@@ -5,11 +5,14 @@ use std::path::Path;
 
 use consensus_bench_compare::rows::Comparison;
 use consensus_bench_compare::verdict::{Report, Scope};
+use consensus_bench_data::results::Outcome;
 use consensus_bench_data::sharing::{self, shared_text};
 use consensus_bench_profile::growing;
 use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_table::Table;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::charts;
 use crate::compared;
@@ -39,7 +42,7 @@ pub fn page(material: &Material) -> String {
 
 /// Renders a [`page`] whose links work if it is written to `path`.
 pub fn page_at(material: &Material, path: &Path) -> String {
-    let material = &*with_shared_topologies(material);
+    let material = &*shared_material(material);
     let story = RunSummary::of(material);
     let has_summary = is_by_family(material);
     let tables = brief::section(material);
@@ -116,7 +119,8 @@ pub fn growth_page(all: &[Growth], times: Option<&Table>, criterion: Option<&Pat
 
 /// Renders the page that compares the base `a` with the head `b`.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
-    let (a, b) = (&*with_shared_topologies(a), &*with_shared_topologies(b));
+    let (a, b) = (&*shared_material(a), &*shared_material(b));
+    let comparison = &Comparison { refused: shared_or_same(&comparison.refused), ..comparison.clone() };
     let conclusion = compared::conclusion(b, comparison);
     let profiled = profiles::differences(a, b);
     let drawn_a = a.comparable_to(b);
@@ -195,18 +199,27 @@ fn section(id: &'static str, title: &'static str, body: impl Into<Option<Markup>
     Section { id, title, body: body.into() }
 }
 
-/// Returns the material with the shared names of its topology files. Headings show them, and in a sentence nothing tells
-/// where a path with spaces ends.
-fn with_shared_topologies(material: &Material) -> Cow<'_, Material> {
-    if !material.runs.iter().flat_map(|run| run.manifest.topologies.keys()).any(|name| name.starts_with('/'))
-    {
+/// Returns the material without what its text alone would not show to be private: the names of topology files, which
+/// headings have, and the output of failed programs. Other material is not copied, because that takes long.
+fn shared_material(material: &Material) -> Cow<'_, Material> {
+    let mut topologies = material.runs.iter().flat_map(|run| run.manifest.topologies.keys());
+    let has_failure = material.results().any(|row| row.outcome != Outcome::Completed);
+    if !has_failure && !topologies.any(|name| name.starts_with('/')) {
         return Cow::Borrowed(material);
     }
-    let runs = material.runs.iter().map(|run| sharing::shared(run).unwrap_or_else(|_| run.clone())).collect();
-    Cow::Owned(Material { runs, ..material.clone() })
+    Cow::Owned(Material {
+        runs: material.runs.iter().map(shared_or_same).collect(),
+        rankings: shared_or_same(&material.rankings),
+        advice: shared_or_same(&material.advice),
+        ..material.clone()
+    })
 }
 
-/// Returns markup without private paths, because a page is passed on.
+fn shared_or_same<T: Clone + Serialize + DeserializeOwned>(value: &T) -> T {
+    sharing::shared(value).unwrap_or_else(|_| value.clone())
+}
+
+/// Returns markup without private paths and logs, because a page is passed on.
 fn shared(markup: &Markup) -> Markup {
     PreEscaped(shared_text(&markup.0))
 }

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use protocol_core::{ReplicaId, StorageSpec, locked};
+use protocol_data_plane::child_output::quote_log;
 use rustix::process::Signal;
 
 use super::talk::said_to_us;
@@ -92,9 +93,8 @@ impl LocalHost {
     }
 
     fn last_message(&self, id: ReplicaId) -> String {
-        self.full_folder()
-            .or_else(|| self.processes.output_of_node(id.index()).likely_cause())
-            .unwrap_or_default()
+        let cause = || self.processes.output_of_node(id.index()).likely_cause();
+        self.full_folder().or_else(|| cause().map(|line| quote_log(&line))).unwrap_or_default()
     }
 
     fn signal(&self, id: ReplicaId, signal: Signal) -> io::Result<HostAnswer> {
@@ -176,7 +176,7 @@ impl Host for LocalHost {
             (HostOrder::Ended(id), _) => Ok(HostAnswer::Ended(self.exit_reason(id))),
             (HostOrder::Words(id), _) => Ok(HostAnswer::Words(self.last_message(id))),
             (HostOrder::Output(id), _) => {
-                Ok(HostAnswer::Words(self.processes.output_of_node(id.index()).to_string()))
+                Ok(HostAnswer::Words(self.processes.output_of_node(id.index()).as_log()))
             }
             (HostOrder::Ways(peer_links), _) => {
                 *locked(&self.netem) = Some(Netem::start(&peer_links)?);
