@@ -45,9 +45,8 @@ impl CoreUse {
             }
         }
         let cpu = CpuTimes::now().map(|cpu| cpu.with_processes(&processes));
-        let replicas_s = processes.iter().map(|one| one.cpu_ns as f64 / 1e9).reduce(|sum, one| sum + one);
-        let foreign_s = replicas_s
-            .and_then(|own_s| foreign_cpu_s().map(|(all_s, cores)| (all_s - own_s) / cores.max(1) as f64));
+        let foreign = if processes.is_empty() { None } else { foreign_cpu_s(&processes) };
+        let foreign_s = foreign.map(|(all_s, cores)| all_s / cores.max(1) as f64);
         CoreUse { cpu, at: Instant::now(), run_delay_ns, neighbours_ns, foreign_s }
     }
 

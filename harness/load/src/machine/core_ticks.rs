@@ -1,5 +1,9 @@
 //! Reads the working, idle and steal times of cores from `/proc/stat`.
 
+use protocol_core::ProcessUse;
+
+use super::family::family_of;
+
 /// Linux reports these times in hundredths of a second.
 const TICK_S: f64 = 0.01;
 
@@ -34,15 +38,33 @@ impl CoreTicks {
     }
 }
 
-/// Returns the seconds of CPU time of the whole machine, without those of this process and its ended children, and the number
-/// of its cores. Returns `None` if the system does not report them.
-pub fn foreign_cpu_s() -> Option<(f64, usize)> {
-    let [machine, own] =
-        ["/proc/stat", "/proc/self/stat"].map(|file| std::fs::read_to_string(file).unwrap_or_default());
+/// Returns the seconds of CPU time of other programs, and the number of the machine's cores. Returns `None` if the system
+/// does not report them.
+///
+/// All descendants of this process are its own, also the clusters that wait for their turn. So are the `replicas` that
+/// descend from something else, such as the ssh server of this machine.
+pub fn foreign_cpu_s(replicas: &[ProcessUse]) -> Option<(f64, usize)> {
+    let machine = std::fs::read_to_string("/proc/stat").ok()?;
+    let all_s = CoreTicks::of_machine(&machine)?.working as f64 * TICK_S;
+    let cores = machine.lines().skip(1).take_while(|line| line.starts_with("cpu")).count();
+    Some((all_s - own_cpu_s(std::process::id(), replicas), cores))
+}
+
+/// Returns the seconds of CPU time of a process, its descendants and further replicas.
+fn own_cpu_s(root: u32, replicas: &[ProcessUse]) -> f64 {
+    let family = family_of(root);
+    let family_ticks: u64 = family.iter().filter_map(|&process| process_ticks(process)).sum();
+
+    // A replica program reports no id, and is a child.
+    let outside = replicas.iter().filter(|one| one.process != 0 && !family.contains(&one.process));
+    family_ticks as f64 * TICK_S + outside.map(|one| one.cpu_ns as f64 / 1e9).sum::<f64>()
+}
+
+/// Returns the ticks of a process and of its children that have ended.
+fn process_ticks(process: u32) -> Option<u64> {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
     // The fields utime, stime, cutime and cstime.
-    let own = own.rsplit_once(") ")?.1.split(' ').skip(11).take(4).map(|ticks| ticks.parse::<f64>().ok());
-    let ticks = CoreTicks::of_machine(&machine)?.working as f64 - own.sum::<Option<f64>>()?;
-    Some((ticks * TICK_S, machine.lines().skip(1).take_while(|line| line.starts_with("cpu")).count()))
+    stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4).map(|ticks| ticks.parse::<u64>().ok()).sum()
 }
 
 /// A reading of the times of some cores.
@@ -98,6 +120,27 @@ mod tests {
         for (cores, expected) in [(&[0, 1][..], (0.5, 6.0)), (&[2], (4.0, 40.0)), (&[], (0.0, 0.0))] {
             let [before, after] = readings(cores);
             assert_eq!((after.stolen_s_since(&before), after.idle_s_since(&before)), expected);
+        }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_descendant_is_no_other_program_even_if_it_is_not_of_this_cluster() {
+        let mut parent = super::super::family::tests::Parent::start();
+        parent.work();
+        let replica = |process| ProcessUse {
+            replica: protocol_core::ReplicaId(0),
+            process,
+            cpu_ns: 5_000_000_000,
+            resident_bytes: 0,
+            stored_bytes: 0,
+        };
+
+        for (replicas, expected_s) in
+            [(vec![], 1.0), (vec![replica(parent.id())], 1.0), (vec![replica(1)], 6.0)]
+        {
+            let own_s = own_cpu_s(parent.id(), &replicas);
+            assert!((own_s - expected_s).abs() < 0.5, "{own_s} s with {replicas:?}");
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The kernel's statistics about this process, and the CPU affinity of its threads.
 
 mod core_ticks;
+mod family;
 mod own_clock;
 #[cfg(target_os = "linux")]
 pub mod proc_file;
@@ -10,6 +11,7 @@ pub mod stalls;
 #[cfg(target_os = "linux")]
 mod thread_clocks;
 mod threads;
+mod wake_ups;
 
 use std::ops::Sub;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -17,6 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use protocol_core::ProcessUse;
 
 pub use core_ticks::{CoreTicks, CoresReading, foreign_cpu_s};
+pub use family::FamilyClock;
 pub use own_clock::{OwnClock, fixed_computation_ns};
 pub use threads::{ThreadTimes, Threads};
 

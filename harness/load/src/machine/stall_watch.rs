@@ -8,8 +8,9 @@ use std::thread::JoinHandle;
 use protocol_core::locked;
 
 use super::quota::{CpuQuota, Periods};
-use super::stalls::{Stalls, WakeUp};
-use super::{CpuTimes, ThreadOwner, count_as_overhead, keep_to_cores_of, thread_id};
+use super::stalls::Stalls;
+use super::wake_ups::{Reading, Readings};
+use super::{CpuTimes, FamilyClock, ThreadOwner, count_as_overhead, keep_to_cores_of, thread_id};
 #[cfg(target_os = "linux")]
 use super::{pin_to_core, proc_file::ProcFile};
 use crate::pacer::Pacer;
@@ -22,6 +23,17 @@ const WAKE_UP_INTERVAL_NS: u64 = 1_000_000;
 
 /// The longest wait for a control thread.
 const CATCH_UP_TIMEOUT_NS: u64 = 100_000_000;
+
+/// The way to see whether the system under test ran. A delay is the machine's only if it did not.
+#[derive(Clone, Debug)]
+pub enum SystemClock {
+    /// The system consists of threads of this process.
+    ThisProcess,
+    /// The system also has processes on this machine.
+    Processes(FamilyClock),
+    /// The system can't be observed. It may have caused any delay, so none is a stall.
+    Unknown,
+}
 
 /// The control threads of a run. They end when this value is dropped.
 #[derive(Debug)]
@@ -38,7 +50,7 @@ impl StallWatch {
     /// Starts watching the cores of both sides. Times count from the pacer's epoch. Returns `None` if no thread can be
     /// spawned, or if the system does not report CPU times, without which a busy system under test would look like a
     /// stalled machine.
-    pub fn start(pacer: &Pacer, cluster_thread: Option<i32>) -> Option<StallWatch> {
+    pub fn start(pacer: &Pacer, cluster_thread: Option<i32>, system: &SystemClock) -> Option<StallWatch> {
         CpuTimes::now_coarse()?;
         let sides = [(ThreadOwner::Generator, thread_id()), (ThreadOwner::Cluster, cluster_thread)];
         let quota = CpuQuota::of_this_process();
@@ -53,17 +65,12 @@ impl StallWatch {
             let stalls = watch.stalls.clone();
             let should_stop = watch.should_stop.clone();
             let pacer = pacer.clone();
+            let system = system.clone();
             let started = std::thread::Builder::new().name(WATCH_THREAD.into()).spawn(move || {
                 keep_to_cores_of(side);
-                let mut watched = thread.and_then(WatchedThread::new);
-                run_control_thread(
-                    index,
-                    side,
-                    watched.as_mut(),
-                    &pacer.on_this_thread(),
-                    &stalls,
-                    &should_stop,
-                );
+                let watched = thread.and_then(WatchedThread::new);
+                let pacer = pacer.on_this_thread();
+                ControlThread { side, watched, system, pacer, stalls }.run(index, &should_stop);
             });
             watch.threads.push(started.ok()?);
         }
@@ -107,36 +114,63 @@ impl Drop for StallWatch {
     }
 }
 
-fn run_control_thread(
-    index: usize,
+/// The state of one control thread.
+struct ControlThread {
     side: ThreadOwner,
-    mut watched: Option<&mut WatchedThread>,
-    pacer: &Pacer,
-    stalls: &Stalls,
-    should_stop: &AtomicBool,
-) {
-    let mut cpu = CpuTimes::now_coarse().unwrap_or_default();
-    let mut before_ns = pacer.now_ns();
-    let mut own_cpu_before = side_cpu_ns(side, cpu, stalls);
-    while !should_stop.load(Relaxed) {
-        if stalls.wait_while_paused() {
-            cpu = CpuTimes::now_coarse().unwrap_or_default();
-            before_ns = pacer.now_ns();
-            own_cpu_before = side_cpu_ns(side, cpu, stalls);
-            watched.as_mut().map(|watched| watched.follow(0));
+    watched: Option<WatchedThread>,
+    system: SystemClock,
+    pacer: Pacer,
+    stalls: Arc<Stalls>,
+}
+
+impl ControlThread {
+    fn run(mut self, index: usize, should_stop: &AtomicBool) {
+        let mut overhead_ns = 0;
+        let mut readings = Readings::new(self.read(CpuTimes::now_coarse().unwrap_or_default(), None));
+        while !should_stop.load(Relaxed) {
+            if self.stalls.wait_while_paused() {
+                readings.restart(self.read(CpuTimes::now_coarse().unwrap_or_default(), None));
+            }
+
+            let due_ns = self.pacer.now_ns() + WAKE_UP_INTERVAL_NS;
+            self.pacer.sleep_until(due_ns);
+            let cpu = CpuTimes::now_coarse().unwrap_or_default();
+            let reading = self.read(cpu, Some((due_ns, readings.last())));
+
+            let mut wake_up = readings.wake_up(due_ns, reading);
+            if matches!(self.system, SystemClock::Unknown) {
+                wake_up = wake_up.in_doubt();
+            }
+            self.stalls.record_wake_up(index, wake_up);
+
+            count_as_overhead(cpu.thread_ns.saturating_sub(overhead_ns));
+            overhead_ns = cpu.thread_ns;
         }
-        let due_ns = pacer.now_ns() + WAKE_UP_INTERVAL_NS;
-        pacer.sleep_until(due_ns);
-        let now_ns = pacer.now_ns();
-        let now = CpuTimes::now_coarse().unwrap_or_default();
-        let ours = side_cpu_ns(side, now, stalls);
-        let own_cpu_ns = ours.saturating_sub(own_cpu_before);
-        let waited_ns = watched.as_mut().map_or(0, |watched| watched.follow(own_cpu_ns));
-        stalls.record_wake_up(index, WakeUp { before_ns, due_ns, now_ns, own_cpu_ns, waited_ns });
-        count_as_overhead(now.thread_ns - cpu.thread_ns);
-        cpu = now;
-        before_ns = now_ns;
-        own_cpu_before = ours;
+    }
+
+    /// Takes a reading. `sleep` has the time at which this wake-up was due, and the reading before it.
+    fn read(&mut self, cpu: CpuTimes, sleep: Option<(u64, Reading)>) -> Reading {
+        let at_ns = self.pacer.now_ns();
+        let (thread_cpu_ns, run_delay_ns) = self.watched.as_mut().map_or((0, 0), WatchedThread::follow);
+
+        // The generator has a core of its own, so it can't delay the cluster. The system may run on any core.
+        let mut own_cpu_ns = match self.side {
+            ThreadOwner::Generator => cpu.process_ns,
+            ThreadOwner::Cluster => cpu.process_ns.saturating_sub(self.stalls.generator_cpu_ns()),
+        };
+
+        if let SystemClock::Processes(family) = &mut self.system {
+            let delay_ns = sleep.map_or(0, |(due_ns, before)| {
+                at_ns.saturating_sub(due_ns).max(run_delay_ns.saturating_sub(before.run_delay_ns))
+            });
+            // The cause may be a process that the system has just started.
+            if delay_ns > WAKE_UP_INTERVAL_NS / 2 {
+                family.search();
+            }
+            own_cpu_ns += family.cpu_ns();
+        }
+
+        Reading { at_ns, own_cpu_ns, thread_cpu_ns, run_delay_ns }
     }
 }
 
@@ -146,8 +180,8 @@ struct WatchedThread {
     stat: ProcFile,
     scheduling: ProcFile,
     core: Option<usize>,
-    cpu_ns: u64,
-    run_delay_ns: u64,
+    /// The CPU time and the run delay at the last reading.
+    times_ns: (u64, u64),
 }
 
 /// Other systems do not report these thread statistics.
@@ -160,8 +194,8 @@ impl WatchedThread {
         None
     }
 
-    fn follow(&mut self, _own_cpu_ns: u64) -> u64 {
-        0
+    fn follow(&mut self) -> (u64, u64) {
+        (0, 0)
     }
 }
 
@@ -171,24 +205,23 @@ impl WatchedThread {
         let file = |name| ProcFile::open(format!("/proc/self/task/{thread}/{name}"));
         let stat = file("stat")?;
         let scheduling = file("schedstat")?;
-        let mut watched = WatchedThread { stat, scheduling, core: None, cpu_ns: 0, run_delay_ns: 0 };
-        watched.follow(0);
+        let mut watched = WatchedThread { stat, scheduling, core: None, times_ns: (0, 0) };
+        watched.follow();
         Some(watched)
     }
 
-    /// Moves the calling thread to the core on which the watched thread last ran, and returns the watched thread's run
-    /// delay since the last call. The CPU time of the side's other threads is subtracted, because the logs and the
-    /// cluster share the cores and delay each other. `own_cpu_ns` is the CPU time of the whole side.
-    fn follow(&mut self, own_cpu_ns: u64) -> u64 {
+    /// Moves the calling thread to the core on which the watched thread last ran, and returns the watched thread's CPU
+    /// time and run delay so far.
+    fn follow(&mut self) -> (u64, u64) {
         let core = self.stat.read().and_then(last_core);
         if core.is_some() && core != self.core {
             self.core = core;
             core.into_iter().for_each(pin_to_core);
         }
-        let Some((cpu_ns, run_delay_ns)) = self.scheduling.read().and_then(parse_schedstat) else { return 0 };
-        let waited_ns = run_delay_ns.saturating_sub(std::mem::replace(&mut self.run_delay_ns, run_delay_ns));
-        let had_ns = cpu_ns.saturating_sub(std::mem::replace(&mut self.cpu_ns, cpu_ns));
-        waited_ns.saturating_sub(own_cpu_ns.saturating_sub(had_ns))
+        if let Some(times_ns) = self.scheduling.read().and_then(parse_schedstat) {
+            self.times_ns = times_ns;
+        }
+        self.times_ns
     }
 }
 
@@ -199,23 +232,16 @@ fn last_core(stat: &str) -> Option<usize> {
     stat.rsplit_once(')')?.1.split_ascii_whitespace().nth(39 - 3)?.parse().ok()
 }
 
-/// Returns the CPU time that a side's threads have used.
-fn side_cpu_ns(side: ThreadOwner, now: CpuTimes, stalls: &Stalls) -> u64 {
-    match side {
-        ThreadOwner::Generator => stalls.generator_cpu_ns(),
-        ThreadOwner::Cluster => now.process_ns.saturating_sub(stalls.generator_cpu_ns()),
-    }
-}
-
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use super::super::family::tests::Parent;
     use super::super::quota::tests::FakeGroup;
     use super::*;
 
     #[test]
     fn control_threads_wake_repeatedly_and_track_their_cpu_time() {
         let pacer = Pacer::start();
-        let watch = StallWatch::start(&pacer, thread_id()).unwrap();
+        let watch = StallWatch::start(&pacer, thread_id(), &SystemClock::ThisProcess).unwrap();
         // Keep waiting, however rarely a busy machine schedules the control threads.
         let mut wake_ups = 0;
         while wake_ups < 20 {
@@ -250,5 +276,22 @@ mod tests {
         assert_eq!(last_core("1 (a) S 1 2"), None);
         let watched = WatchedThread::new(thread_id().unwrap()).unwrap();
         assert_eq!(Some(rustix::thread::sched_getcpu()), watched.core);
+    }
+
+    #[test]
+    fn both_sides_see_the_cpu_time_of_the_systems_processes() {
+        let mut parent = Parent::start();
+        let system = SystemClock::Processes(FamilyClock::of(vec![parent.id()]).unwrap());
+        parent.work();
+
+        for side in [ThreadOwner::Generator, ThreadOwner::Cluster] {
+            let stalls = Arc::new(Stalls::new(1));
+            let pacer = Pacer::start();
+            pacer.sleep_until(WAKE_UP_INTERVAL_NS);
+            let mut control = ControlThread { side, watched: None, system: system.clone(), pacer, stalls };
+
+            let late = control.read(CpuTimes::default(), Some((0, Reading::default())));
+            assert!(late.own_cpu_ns > 900_000_000, "{side:?}: {late:?}");
+        }
     }
 }

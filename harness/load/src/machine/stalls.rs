@@ -4,6 +4,9 @@
 //! There are two signs of a stall: a control thread wakes up far later than usual, or a runnable thread of the run gets
 //! no core. Schedulers favour a thread that rarely runs over a busy thread, so the first sign alone would miss most
 //! stalls on a busy machine.
+//!
+//! A busy system under test gives the same signs, as a garbage collector does that runs on all cores. They therefore count
+//! only while that system did not run.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -14,6 +17,8 @@ use protocol_core::locked;
 /// A wake-up delay above this multiple of the usual delay is a stall. The distribution of delays has two well-separated
 /// peaks: tens of microseconds, and the milliseconds of a scheduler's time slice.
 const STALL_FACTOR: u64 = 10;
+/// A run counts as idle during a delay that is this many times as long as its CPU time.
+const IDLE_DIVISOR: u64 = 4;
 /// The number of wake-ups needed to estimate the usual delay.
 const MIN_WAKE_UPS: u64 = 50;
 /// Longer delays are clamped to this value.
@@ -40,10 +45,24 @@ pub(crate) struct WakeUp {
     pub due_ns: u64,
     /// The actual time of the wake-up.
     pub now_ns: u64,
-    /// The CPU time that this process's threads used on the core since the previous wake-up.
+    /// The CPU time that the system under test and the harness used since the previous wake-up.
     pub own_cpu_ns: u64,
-    /// The watched thread's run delay since the previous wake-up.
+    /// The watched thread's run delay since the previous wake-up, without the part that they may have caused.
     pub waited_ns: u64,
+}
+
+impl WakeUp {
+    /// Returns the wake-up as if the system under test had run all the time.
+    pub(super) fn in_doubt(self) -> WakeUp {
+        WakeUp { own_cpu_ns: self.now_ns.saturating_sub(self.before_ns), waited_ns: 0, ..self }
+    }
+
+    /// Returns whether the run was idle while the wake-up was overdue, apart from finishing what it had begun.
+    fn was_idle(&self) -> bool {
+        let asleep_ns = self.due_ns.saturating_sub(self.before_ns);
+        let late_ns = self.now_ns.saturating_sub(self.due_ns);
+        self.own_cpu_ns.saturating_sub(asleep_ns) <= late_ns / IDLE_DIVISOR
+    }
 }
 
 /// The stalls that the control threads have found so far, shared with the threads that record requests.
@@ -92,7 +111,7 @@ impl Stalls {
             }
             let limit_ns = found.usual_ns.map_or(u64::MAX, |usual| usual.saturating_mul(STALL_FACTOR));
             // The load itself may have delayed the control thread, so its CPU time is subtracted.
-            let was_late = late_ns.saturating_sub(own_cpu_ns) > limit_ns;
+            let was_late = late_ns.saturating_sub(own_cpu_ns) > limit_ns && wake_up.was_idle();
             // The wait lies between the two wake-ups, or began earlier and ended between them.
             let waited = (waited_ns > limit_ns).then(|| before_ns.min(now_ns.saturating_sub(waited_ns)));
             let from_ns = waited.into_iter().chain(was_late.then_some(due_ns)).min();
@@ -229,6 +248,17 @@ mod tests {
         assert_eq!((stalls.ending_after(53 * MS).len(), stalls.ending_after(54 * MS).len()), (1, 0));
         assert_eq!(stalls.take_delays().len(), 103);
         assert!(stalls.take_delays().is_empty());
+    }
+
+    #[test]
+    fn a_pause_in_which_the_system_may_have_run_is_no_stall() {
+        let stalls = warmed_up_stalls();
+        stalls.record_wake_up(0, WakeUp { own_cpu_ns: 40 * MS, ..late(51 * MS, 131 * MS) });
+        stalls.record_wake_up(0, WakeUp { waited_ns: 80 * MS, ..late(151 * MS, 231 * MS) }.in_doubt());
+        assert_eq!(stalls.ending_after(0), []);
+
+        stalls.record_wake_up(0, WakeUp { own_cpu_ns: 2 * MS, ..late(251 * MS, 331 * MS) });
+        assert_eq!(stalls.ending_after(0).len(), 1);
     }
 
     #[test]

@@ -156,8 +156,10 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn requests_do_not_pile_up_once_the_watch_has_ended() {
+        use crate::machine::stall_watch::{StallWatch, SystemClock};
+
         let watch =
-            crate::machine::stall_watch::StallWatch::start(&crate::pacer::Pacer::start(), None).unwrap();
+            StallWatch::start(&crate::pacer::Pacer::start(), None, &SystemClock::ThisProcess).unwrap();
         let stalls = watch.stalls().clone();
         drop(watch);
         let mut window = OutsideStalls::new(Duration::from_secs(1));

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::machine_record::MachineRecord;
 use crate::suite::Suite;
-use consensus_bench_load::machine::stall_watch::StallWatch;
+use consensus_bench_load::machine::stall_watch::{StallWatch, SystemClock};
 
 /// The initial configuration of a generator process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -93,7 +93,8 @@ impl GeneratorPart {
     ) -> anyhow::Result<()> {
         let GeneratorPart { scenario, share, .. } = self;
         let pacer = Pacer::start();
-        let watch = StallWatch::start(&pacer, None);
+        // Another process has started the cluster, perhaps on this machine.
+        let watch = StallWatch::start(&pacer, None, &SystemClock::Unknown);
         let in_flight = scenario.max_in_flight.div_ceil(share.of as usize);
         let tracker = RequestTracker::new(pacer.epoch(), scenario.timeout(), in_flight)
             .of_workload(maker)

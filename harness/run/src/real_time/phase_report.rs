@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::files::file_name;
-use consensus_bench_data::metric;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{
     Metric, PhaseResult, ResourceSample, ResourceUse, ScenarioResult, left_out,
 };
@@ -15,7 +15,7 @@ use consensus_bench_process::output::note;
 use hdrhistogram::Histogram;
 
 use super::machine_record::MachineRecord;
-use crate::core_use::{CoreUse, MAX_WAIT_SHARE};
+use crate::core_use::CoreUse;
 use crate::histogram_log::{self, LogError};
 use crate::job::Job;
 use crate::measure::{
@@ -23,10 +23,12 @@ use crate::measure::{
     latency_metrics_outside_stalls, metrics_outside_stalls, phase_metrics, read_write_metrics,
     remove_floor_ratios,
 };
-use crate::place::is_server;
 use crate::reading::reads_bypass_log;
 use crate::resources::{memory_growth, resource_metrics, within};
 use crate::runner::RunError;
+
+/// The lateness up to which a generator is as punctual as a sleeping thread can be.
+const MIN_LATE_TAIL_NS: f64 = 1e6;
 
 /// All measurements of a phase, or of several together.
 pub(super) struct MeasuredPhase {
@@ -158,8 +160,8 @@ impl MeasuredPhase {
             Some(_) => disturbances_outside_stalls(&self.record.lateness(), metrics),
             None => disturbances(metrics),
         };
-        if reasons.is_empty() && is_server(&*job.protocol) {
-            reasons.extend(stalls_of_server(metrics));
+        if reasons.is_empty() && job.system().has_remote_clients() {
+            reasons.extend(late_tail(metrics));
         }
         // Failed requests never count as stalled, so only the cluster's wait shows that it was starved.
         reasons.extend(CoreUse::disturbance(self.waited_share.as_slice()));
@@ -197,12 +199,19 @@ fn resource_use(
     Some(ResourceUse { samples, memory_growth_of, bottlenecks: Vec::new() })
 }
 
-/// Returns the reason to mark a server's row for the machine's stalls. They can't simply be left out as for a library, because
-/// the server's own processes may have caused them.
-fn stalls_of_server(metrics: &[Metric]) -> Option<String> {
-    let stalled =
-        metrics.iter().find(|one| one.key == metric::STALLED_SHARE && one.value > MAX_WAIT_SHARE)?;
-    Some(format!("{} of the requests met a stall of the machine", quantity::share(stalled.value)))
+/// Returns the reason to mark a row whose tail is mostly the generator's lateness, although no request was left out. The
+/// cause may be the machine or the system itself.
+fn late_tail(metrics: &[Metric]) -> Option<String> {
+    let value = |key: &Key| metrics.iter().find(|one| one.key == key).map(|one| one.value);
+    let late_ns = value(metric::LATENESS_NS_P99)?;
+    let limit_ns = MIN_LATE_TAIL_NS.max(value(metric::RESPONSE_NS_P99)? / 2.0);
+    if left_out(metrics).is_some() || late_ns <= limit_ns {
+        return None;
+    }
+    Some(format!(
+        "1 % of the requests were sent over {} late, which is most of p99",
+        quantity::in_unit(late_ns, "ns")
+    ))
 }
 
 #[cfg(test)]
@@ -210,11 +219,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_is_disturbed_by_frequent_stalls() {
-        let reason = |share| stalls_of_server(&[Metric::measured(metric::STALLED_SHARE, share, None, 100)]);
-        assert_eq!(
-            [reason(0.05), reason(0.44)],
-            [None, Some("44 % of the requests met a stall of the machine".into())]
-        );
+    fn a_tail_that_is_mostly_lateness_disturbs_a_row() {
+        let reason = |late_ns, p99_ns| {
+            late_tail(&[
+                Metric::measured(metric::LATENESS_NS_P99, late_ns, None, 100),
+                Metric::measured(metric::RESPONSE_NS_P99, p99_ns, None, 100),
+            ])
+        };
+
+        assert!(reason(9e6, 10e6).is_some());
+        assert_eq!(reason(9e6, 70e6), None);
+        assert_eq!(reason(0.2e6, 0.3e6), None);
     }
 }

@@ -16,7 +16,7 @@ use protocol_core::Cluster;
 use super::after_exit::check_after_exit;
 use super::generators::{Generators, SettledPhase};
 use super::ladder::{self, Ladder};
-use super::machine_record::MachineRecord;
+use super::machine_record::{MachineRecord, system_clock};
 use super::open::{OpenClients, OpenLoad};
 use super::phase_report::{MeasuredPhase, report_phases};
 use super::probes::{ProbeRunner, RECOVERY_TIMEOUT};
@@ -31,7 +31,7 @@ use crate::resources::Sampler;
 use crate::runner::RunError;
 use crate::safety::Claims;
 use consensus_bench_load::machine::CpuTimes;
-use consensus_bench_load::machine::stall_watch::StallWatch;
+use consensus_bench_load::machine::stall_watch::{StallWatch, SystemClock};
 
 /// Resource usage is sampled this often in the longest phase, within the bounds of [`SAMPLE_INTERVAL_S`].
 const SAMPLES_OF_PHASE: f64 = 30.0;
@@ -118,6 +118,7 @@ impl PhaseRunner<'_> {
         let inputs = LoadInputs {
             scenario: scenario.clone(),
             cluster_thread: stage.cluster_thread(),
+            system: system_clock(row, &**stage.cluster()),
             runtime: stage.runtime().clone(),
             open,
             turns,
@@ -211,6 +212,7 @@ impl LoadRecord {
 struct LoadInputs {
     scenario: Scenario,
     cluster_thread: Option<i32>,
+    system: SystemClock,
     runtime: tokio::runtime::Handle,
     open: OpenLoad,
     turns: Option<Box<dyn Turns + Send>>,
@@ -234,7 +236,7 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
     let sample = || Sampler::of_cluster(pacer.epoch(), Duration::from_secs_f64(interval_s), cluster.clone());
     let sampler = inputs.is_sampled.then(sample).transpose().map_err(HostError::Thread)?;
     // The control threads would take a few per cent of a saturated core from the probes.
-    let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread)).flatten();
+    let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread, &inputs.system)).flatten();
     let stalls = watch.as_ref().map(|watch| watch.stalls().clone());
     let clients = open.start_with(cluster, pacer, |tracker| {
         let tracker = match generators.own_share() {
