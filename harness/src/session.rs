@@ -23,7 +23,7 @@ use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::write_results;
 use consensus_bench_data::results::{
-    Build, Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult,
+    Build, Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult, client_placement_of,
 };
 use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_data::{machine, topology};
@@ -180,7 +180,7 @@ impl Session {
                 commit: git_commit(),
                 command: command_line(),
                 machine,
-                client_placement: "with the leader: latency holds no hop between client and replica".into(),
+                client_placement: String::new(),
                 topologies: BTreeMap::new(),
             },
             results: Vec::new(),
@@ -454,6 +454,7 @@ impl Session {
 
     fn write(&mut self, id: &str, folder: &RunFolder) {
         self.has_unwritten_rows = false;
+        self.run.manifest.client_placement = client_placement_of(self.rows());
         let begin = Instant::now();
         if let Err(error) = write_results(&folder.results_path(), &self.run) {
             self.failed(id, &error.to_string());

@@ -87,7 +87,7 @@ pub struct Manifest {
     pub command: Vec<String>,
     /// The machine on which the run took place.
     pub machine: Machine,
-    /// The location of the clients, which determines the network hops that latency includes.
+    /// The location of the rows' clients, which determines the network hops that latency includes.
     pub client_placement: String,
     /// The contents of custom topology files at the time of the run, keyed by the references that scenarios use.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use crate::metric::{self, Key, Part};
-use crate::results::{CurvePoint, Metric, Number, Outcome, ScenarioResult};
+use crate::results::{CurvePoint, Metric, Number, Outcome, ScenarioResult, System};
 use crate::scenario::{Lifespan, StorageConfig, TransportKind, Work};
 
 /// The longest gap between commits after the leader's crash.
@@ -59,8 +59,5 @@ pub fn cpu_at(row: &ScenarioResult, point: &CurvePoint) -> Option<f64> {
 /// Returns the resident memory of the replicas. For a library that is what they add to a fresh process, because the peak
 /// of its process is mostly the harness's.
 pub fn resident_memory(row: &ScenarioResult) -> Option<Number> {
-    // The messages of servers are not counted.
-    let is_server = row.metric(metric::MESSAGES_PER_COMMIT).is_none();
-    let has_processes = is_server || row.scenario.placement.place.is_some();
-    row.number(if has_processes { metric::RSS_BYTES_MAX } else { metric::RSS_BYTES_ADDED })
+    row.number(if row.system == System::Library { metric::RSS_BYTES_ADDED } else { metric::RSS_BYTES_MAX })
 }

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::machine::file_system::in_memory;
-use consensus_bench_data::metric::{self, Kind};
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{
-    ExactResult, FaultResult, Metric, NO_OP, Outcome, Record, ScenarioResult,
+    ExactResult, FaultResult, Metric, NO_OP, Outcome, Record, ScenarioResult, System,
 };
 use consensus_bench_data::scenario::{Episode, Lifespan, StorageConfig, Work};
 use consensus_bench_load::generator::Turns;
@@ -132,8 +132,7 @@ impl Job {
 
     /// Returns whether the replicas and the generator are threads of this process.
     pub(crate) fn is_in_this_process(&self) -> bool {
-        let is_library = !is_server(&*self.protocol) && !self.protocol.is_program();
-        is_library && self.scenario.placement.place.is_none() && self.scenario.placement.generators.is_none()
+        self.system() == System::Library && self.scenario.placement.generators.is_none()
     }
 
     /// Returns the reason why this job is refused, or `None` if it can run. A job is also refused if its numbers would
@@ -297,27 +296,24 @@ impl Job {
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             result.metrics.extend(cluster_cpu_share(&result, cores));
         }
-        if is_real || self.scenario.work == Work::Path {
-            let is_piped = self.protocol.is_program();
-            result.metrics.extend(is_piped.then(|| Metric::measured(metric::THROUGH_PIPE, 1.0, None, 1)));
+        if result.is_piped() && result.outcome == Outcome::Completed {
+            result.metrics.push(Metric::measured(metric::THROUGH_PIPE, 1.0, None, 1));
         }
-        if is_server(&*self.protocol) {
-            self.remove_unmeasured_metrics(&mut result);
+        result.remove_absent_metrics();
+        if result.system == System::Server {
+            self.remove_uncounted_metrics(&mut result);
         }
         ScenarioResult { record, served_nothing, ..result }
     }
 
-    /// Removes metrics that are not measured for servers. Log bytes and the stages of a request are never known, and
-    /// flushes only on request.
-    fn remove_unmeasured_metrics(&self, row: &mut ScenarioResult) {
+    /// Removes the metrics of a server that its settings left uncounted: flushes need the tracer, and bytes the proxy.
+    fn remove_uncounted_metrics(&self, row: &mut ScenarioResult) {
         let counts_flushes = self.settings.get(COUNT_FLUSHES.name).is_some_and(|flag| *flag != 0.0);
-        let is_counted = |metric: &Metric| match &metric.key {
+        row.retain_metrics(|metric| match &metric.key {
             key if [metric::SYNCS_PER_S, metric::SYNCS_PER_COMMIT].contains(&key) => counts_flushes,
-            key if key.quantity().kind == Kind::Stage || key == metric::CONSENSUS_NS_MEAN => false,
-            key => ![metric::LOG_BYTES_PER_S, metric::LOG_BYTES_PER_COMMIT].contains(&key),
-        };
-        row.metrics.retain(is_counted);
-        row.phases.iter_mut().for_each(|phase| phase.metrics.retain(is_counted));
+            key if key == metric::TRANSPORT_BYTES_PER_S => metric.value > 0.0,
+            _ => true,
+        });
     }
 
     /// Returns whether an error means that the cluster served nothing. A server's launch includes its first election,

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use consensus_bench_advise::advice::{advise, rank};
 use consensus_bench_advise::{code_advice, growth_advice, kept_advice};
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::metric;
-use consensus_bench_data::results::{NO_OP, Outcome};
+use consensus_bench_data::results::{NO_OP, Outcome, System};
 use consensus_bench_model::expectation::against;
 use consensus_bench_process::output::say;
 use consensus_bench_process::trouble::Trouble;
@@ -14,7 +13,6 @@ use consensus_bench_report::material::Material;
 use consensus_bench_report::page::{page, page_at};
 use consensus_bench_report::{DEFAULT_FILE, criterion_link, terminal};
 use consensus_bench_run::bottlenecks::Background;
-use consensus_bench_run::place::are_servers;
 use consensus_bench_run::subject::single_load_refusal;
 use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_store::{RunFolder, StoreError};
@@ -154,9 +152,8 @@ impl Session {
                 !one.scenario.work.is_virtual()
                     && single_load_refusal(&one.scenario.work, "a profile").is_none()
             })
-            .filter(|one| one.scenario.placement.place.is_none() && one.protocol != NO_OP)
-            .filter(|one| one.outcome == Outcome::Completed && one.metric(metric::THROUGH_PIPE).is_none())
-            .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
+            .filter(|one| one.system == System::Library && one.protocol != NO_OP)
+            .filter(|one| one.outcome == Outcome::Completed && self.descriptors.contains_key(&one.protocol))
             .map(|one| (one.scenario.name.as_str(), one.protocol.as_str()))
             .collect();
         if let Some(line) = code_advice::in_a_line(&self.store, code_advice::is_of_this_build, &measured) {

@@ -12,7 +12,6 @@ use crate::rows::{Comparison, common_rows, describe_changes, name_of};
 use crate::sides::{BASE, HEAD, SideSetup};
 use crate::verdict::{Fact, Omission, RowName, Tier};
 use consensus_bench_data::exact_values::{exact_metrics, row_of};
-use consensus_bench_data::metric;
 use consensus_bench_data::results::{Features, RowOfRun, RunResults, ScenarioResult};
 use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_data::summary::{OUTAGE, is_durable};
@@ -95,7 +94,7 @@ impl<'a> Subjects<'a> {
         for of_head in head.recorded.rows().filter(|one| is_standard(&one.row.scenario)) {
             let place = comparison.only_in_b.iter().position(|name| *name == name_of(of_head.row));
             let of_base =
-                base.row_for(self.options.store, &of_head.row.protocol).filter(|_| !is_piped(of_head.row));
+                base.row_for(self.options.store, &of_head.row.protocol).filter(|_| !of_head.row.is_piped());
             rows.extend(
                 place
                     .zip(of_base)
@@ -122,7 +121,7 @@ impl<'a> Subjects<'a> {
                 && !is_durable(of_head.row);
             if !(is_headline
                 && of_head.row.variant.is_empty()
-                && !is_piped(of_head.row)
+                && !of_head.row.is_piped()
                 && protocols.insert(protocol))
             {
                 continue;
@@ -174,7 +173,7 @@ impl<'a> Subjects<'a> {
         let row = rows[HEAD].row;
         let scenario = if is_standard(&row.scenario) { &row.scenario } else { &rows[BASE].row.scenario };
         let is_timed = !scenario.work.is_virtual();
-        let benchmark = match why_not_judged(scenario).or(is_piped(row).then_some(PIPED_REASON)) {
+        let benchmark = match why_not_judged(scenario).or(row.is_piped().then_some(PIPED_REASON)) {
             Some(reason) if is_timed => return self.add_unmeasurable(&row_of(row), reason),
             Some(_) => return,
             None if is_standard(scenario) => Benchmark::of(scenario.clone()),
@@ -235,7 +234,7 @@ impl<'a> Subjects<'a> {
         let Some(of_base) = base.row_for(store, &protocol) else {
             return self.add_unusable(&all, &lacking(base));
         };
-        if is_piped(of_base.row) {
+        if of_base.row.is_piped() {
             return self.add_unmeasurable(&all, PIPED_REASON);
         }
         let of_head = match (head.reference, head.row_for(store, &protocol)) {
@@ -304,7 +303,7 @@ impl<'a> Subjects<'a> {
         let store = self.options.store;
         let of_head = of_head.filter(|_| self.sides[HEAD].reference.is_some());
         let change = SourceChange::between(of_base.run, of_head.map(|one| one.run))
-            .filter(|_| !is_piped(of_base.row))?;
+            .filter(|_| !of_base.row.is_piped())?;
         let base = self.sides[BASE].setup_of(store, of_base).ok()?.program;
         let head = of_head
             .map_or_else(current_program, |row| Ok(self.sides[HEAD].setup_of(store, row)?.program))
@@ -471,8 +470,4 @@ fn stand_in(row: &ScenarioResult, pairing: &Pairing) -> Option<Benchmark> {
 /// Returns whether a side has no program because none was meant to be kept, and not because one was lost.
 fn is_never_kept(error: &ProgramError) -> bool {
     !(error.is_of_a_kept_program() || matches!(error, ProgramError::Io { .. } | ProgramError::NoStage { .. }))
-}
-
-fn is_piped(row: &ScenarioResult) -> bool {
-    row.metric(metric::THROUGH_PIPE).is_some()
 }

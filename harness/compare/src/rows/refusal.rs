@@ -23,7 +23,6 @@ pub(crate) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     }
     check_equal("family", &a.row.family, &b.row.family)?;
     check_equal("definition of a commit", &a.row.commit_means, &b.row.commit_means)?;
-    check_equal("clients", &a.run.manifest.client_placement, &b.run.manifest.client_placement)?;
     match a.row.task().difference(&b.row.task()) {
         Some(other @ TaskDifference::Scenario(_)) => return Err(other.to_string()),
         // Such a stored baseline stays comparable, and the comparison gets a note instead.

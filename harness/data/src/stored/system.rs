@@ -69,4 +69,15 @@ mod tests {
             assert_eq!(read_with(&fields).system, expected, "{fields}");
         }
     }
+
+    #[test]
+    fn an_older_row_loses_the_metrics_that_were_not_of_its_system() {
+        let allocations = [Metric::measured(metric::ALLOCATIONS_PER_COMMIT, 9.0, None, 1)];
+
+        assert_eq!(read_with(&json!({ "metrics": allocations })).metrics, allocations);
+        assert_eq!(
+            read_with(&json!({ "metrics": allocations, "protocol": "raft-rs@processes" })).metrics,
+            []
+        );
+    }
 }

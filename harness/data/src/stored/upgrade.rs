@@ -9,13 +9,15 @@ use crate::scenario::Place;
 use crate::scenario::place::PLACE_SEPARATOR;
 
 impl ScenarioResult {
-    /// Infers the place, the system, the work and the kind of failure, which a stored row may not state.
+    /// Infers the place, the system, the work and the kind of failure, which a stored row may not state. Drops the
+    /// metrics that do not exist for that system.
     #[doc(hidden)]
     pub fn upgraded(mut self) -> ScenarioResult {
         self.scenario.placement.place = place_in_name(&self.protocol);
         self.system = system_of(&self);
         self.served_nothing = served_nothing(&self.outcome);
         self.scenario.work = reconstruct_work(&self);
+        self.remove_absent_metrics();
         self
     }
 }

@@ -210,12 +210,17 @@ struct Snapshot {
 impl Snapshot {
     fn now(pacer: &Pacer, load: &OpenLoop<'_>) -> Self {
         let spun = load.book.spin().map(|spin| spin.spent()).unwrap_or_default();
-        Snapshot {
-            at_ns: pacer.now_ns(),
-            observed: load.cluster.observe(),
-            cpu: CpuTimes::now().map(|cpu| (cpu - spun).with_processes(&load.cluster.processes())),
-            heap: HeapCounts::now(),
+        let at_ns = pacer.now_ns();
+        let observed = load.cluster.observe();
+
+        let mut cpu = CpuTimes::now().map(|cpu| cpu - spun);
+        let processes = load.cluster.processes();
+        // One of several generators does not see the processes of the cluster that it has joined.
+        if !processes.is_empty() || load.book.is_shared() {
+            cpu = cpu.map(|cpu| cpu.with_clients().with_processes(&processes));
         }
+
+        Snapshot { at_ns, observed, cpu, heap: HeapCounts::now() }
     }
 }
 

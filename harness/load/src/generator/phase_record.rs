@@ -25,7 +25,7 @@ pub struct IntervalRecord<W = Recorder> {
     pub window: W,
     /// The cluster's state at the start and at the end.
     pub observed: (Observation, Observation),
-    /// The CPU time spent, or `None` if the system does not report it. The thread time is the sending thread's.
+    /// The CPU time spent, or `None` if the system does not report it. The thread time is the generator's, with its clients.
     pub cpu: Option<CpuTimes>,
     /// The heap use, or `None` without a counting allocator. The thread counts are the sending thread's.
     pub heap: Option<HeapSpent>,

@@ -30,6 +30,9 @@ pub const PROFILE: &str = env!("CONSENSUS_BENCH_BUILT_AS");
 /// The flags that cargo passed to the compiler.
 pub const COMPILER_FLAGS: &str = env!("CONSENSUS_BENCH_RUSTFLAGS");
 
+/// The name of the thread on which the clients of servers and of replicas in other processes run.
+pub const CLIENTS_THREAD: &str = "clients";
+
 /// The CPU time of control threads and of the sampler's readings. It belongs to the measurement, and is no cost of a run.
 static OVERHEAD_NS: AtomicU64 = AtomicU64::new(0);
 
@@ -85,6 +88,13 @@ impl CpuTimes {
         }
         let others: u64 = processes.iter().map(|one| one.cpu_ns).sum();
         CpuTimes { process_ns: self.thread_ns + others, thread_ns: self.thread_ns }
+    }
+
+    /// Adds the time of the [`CLIENTS_THREAD`] to that of the calling thread, which sends the load through it.
+    pub fn with_clients(self) -> Self {
+        let mut threads = Threads::default();
+        let clients = threads.read(None).iter().find(|times| times.name == CLIENTS_THREAD);
+        CpuTimes { thread_ns: self.thread_ns + clients.map_or(0, |times| times.cpu_ns), ..self }
     }
 
     /// Returns the time of all threads except the calling thread. The two clocks are read one after the other, so the

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{MemoryLevel, Metric, ResourceSample};
+use consensus_bench_load::machine::CLIENTS_THREAD;
 use consensus_bench_stats::{Estimate, bootstrap_interval, theil_sen};
 
 use super::servers::HOST_PREFIX;
@@ -38,7 +39,7 @@ pub(crate) fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Met
         phase.mean(metric::CPU_PROCESS_CORES, |sample| sample.cpu_process),
         phase.mean(metric::CPU_MACHINE_SHARE, |sample| sample.cpu_machine),
         phase.mean(metric::CLUSTER_THREAD_CORES, thread(CLUSTER_THREAD)),
-        phase.mean(metric::GENERATOR_THREAD_CORES, thread(GENERATOR_THREAD)),
+        phase.mean(metric::GENERATOR_THREAD_CORES, generator_cores),
         phase.mean(metric::SAMPLER_THREAD_CORES, thread(SAMPLER_THREAD)),
         phase.mean(metric::RUN_DELAY_SHARE, |sample| sample.run_delay),
         phase.highest(metric::RSS_BYTES_MAX, |sample| sample.rss_bytes),
@@ -65,6 +66,11 @@ pub(crate) fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Met
     let load = phase.mean(metric::LOAD_AVERAGE, |sample| sample.load_average_1m);
     metrics.push(load.map(|load| Metric { lower: None, upper: None, ..load }));
     metrics.into_iter().flatten().collect()
+}
+
+/// Returns the cores that the generator used, with the clients through which it reaches other processes.
+fn generator_cores(sample: &ResourceSample) -> Option<f64> {
+    Some(sample.cpu_threads.get(GENERATOR_THREAD)? + sample.cpu_threads.get(CLIENTS_THREAD).unwrap_or(&0.0))
 }
 
 /// The growth rate of memory.

@@ -1,7 +1,9 @@
 //! The answer of the resource measurement: CPU, memory, network and storage under a constant load, and the bottlenecks.
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{Bottleneck, MemoryLevel, NO_OP, Resource, ScenarioResult, Severity};
+use consensus_bench_data::results::{
+    Bottleneck, MemoryLevel, NO_OP, Resource, ScenarioResult, Severity, System,
+};
 use consensus_bench_data::summary::{MEMORY_COMMANDS, resident_memory};
 
 use super::conditions::keeps_no_log;
@@ -13,8 +15,6 @@ use crate::quantity;
 
 /// The rule for limits of the machine. What it finds about memory is growth, which limits nothing yet.
 const MACHINE_RULE: &str = "resource-constraint";
-
-const CORES_LEGEND: &str = "Cores are CPU time per wall time: of this process, of the thread that runs all replicas, and of the load generator. The most resident memory of a library includes the harness.";
 
 pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let mut cpu_and_memory = vec![
@@ -44,7 +44,7 @@ pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let mut grids = vec![
         Grid::of_rows("CPU and memory of all replicas", named, &cpu_and_memory)
             .with_findings(bottlenecks(named))
-            .with_findings(named.details([CORES_LEGEND.into()])),
+            .with_findings(named.details(cores_legend(named))),
         Grid::of_rows("Network and storage of all replicas", named, &traffic).with_findings(no_storage),
         per_commit(named),
     ];
@@ -59,6 +59,26 @@ pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
         grids,
         notes: memory_note(named).into_iter().chain(named.details(of_resident)).collect(),
     }
+}
+
+/// Says whose cores the columns show, for each kind of system among the rows.
+fn cores_legend(named: &NamedRows) -> Vec<String> {
+    let mut lines =
+        vec!["Cores are CPU time per wall time. `load` is the generator with its clients.".to_string()];
+    for system in System::ALL {
+        let columns = match system {
+            System::Library => {
+                "`process` and the most resident memory are of this process with the harness, and `cluster` is the thread \
+                 that runs all replicas"
+            }
+            System::Program => "`cluster` is the thread that serves the program's links and logs",
+            System::Processes => "`process` and memory are of the replicas' own processes",
+            System::Server => "`process` and memory are of the servers' processes and their descendants",
+            System::RunningCluster => "the processes of a running cluster can't be observed",
+        };
+        lines.extend(named.names(|row| row.system == system).map(|names| format!("For {names}, {columns}.")));
+    }
+    lines
 }
 
 /// Returns a sentence for each bottleneck that affects the numbers, and one for the rows that have none.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_compare::rows::{ComparedMetric, ComparedRow, Comparison, Verdict};
-use consensus_bench_data::results::{Class, Manifest};
+use consensus_bench_data::results::{Class, RunResults, client_placement_of};
 use consensus_bench_data::sharing::shared_command;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_table::{Cell, Table, quantity};
@@ -178,7 +178,8 @@ fn metric_cells(metric: &ComparedMetric) -> [Cell; 5] {
 
 type Facts = [(&'static str, String); 7];
 
-fn manifest_facts(manifest: &Manifest) -> Facts {
+fn manifest_facts(run: &RunResults) -> Facts {
+    let manifest = &run.manifest;
     let machine = &manifest.machine;
     [
         ("commit", manifest.commit.clone().unwrap_or_else(|| "none".into())),
@@ -187,13 +188,13 @@ fn manifest_facts(manifest: &Manifest) -> Facts {
         ("machine", format!("{} ({}, {} cores)", machine.fingerprint, machine.cpu_model, machine.cores)),
         ("system", format!("{}, kernel {}", machine.os, machine.kernel)),
         ("compiler", machine.rustc.clone()),
-        ("clients", manifest.client_placement.clone()),
+        ("clients", client_placement_of(&run.results)),
     ]
 }
 
 /// Returns the facts of all runs of one side. The rows of a baseline may come from several commits.
 fn merged_facts(side: &Material) -> Option<Facts> {
-    let mut runs = side.stored().into_iter().map(|run| manifest_facts(&run.manifest));
+    let mut runs = side.stored().into_iter().map(|run| manifest_facts(&run));
     let mut all = runs.next()?.map(|(name, value)| (name, BTreeSet::from([value])));
     for run in runs {
         for ((_, values), (_, value)) in all.iter_mut().zip(run) {

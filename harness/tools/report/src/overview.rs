@@ -6,7 +6,7 @@ use std::iter::once;
 use std::path::Path;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{RunResults, ScenarioResult, verdict_of};
+use consensus_bench_data::results::{RunResults, ScenarioResult, client_placement_of, verdict_of};
 use consensus_bench_data::scenario::TIMELINE;
 use consensus_bench_data::sharing::shared_command;
 use consensus_bench_data::threshold::ThresholdOutcome;
@@ -308,7 +308,7 @@ fn run_manifest(run: &RunResults) -> Markup {
         ("system", format!("{}, kernel {}", machine.os, machine.kernel)),
         ("compiler", machine.rustc.clone()),
         ("fingerprint", machine.fingerprint.clone()),
-        ("clients", manifest.client_placement.clone()),
+        ("clients", client_placement_of(&run.results)),
     ];
     let table = Table::new(&[]).with_rows(facts.map(|(name, value)| [name.to_string(), value]));
     let with_timeline =

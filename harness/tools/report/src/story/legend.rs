@@ -78,7 +78,7 @@ fn main_sentences(families: &[Family]) -> Vec<String> {
     };
     let mut sentences = Vec::from_iter(describe_loads(families));
     if all().any(Entry::is_disturbed) {
-        sentences.push("Other programs delayed what has a *.".into());
+        sentences.push("A * marks a disturbed measurement.".into());
     }
     sentences
         .extend(read_notes(&rows).into_iter().chain(note_on_power_failures(&rows)).map(|note| note + "."));

@@ -6,6 +6,7 @@ use consensus_bench_advise::measured::{
     change_in_words, cpu_share, describe_hotspot, describe_trade_off, is_measured, is_own_setting,
 };
 use consensus_bench_data::metric;
+use consensus_bench_data::results::System;
 use consensus_bench_data::results::{Advice, Change, Recommendation, Status};
 use consensus_bench_process::output::with_own_command;
 use consensus_bench_run::bottlenecks::LONG_LIFE;
@@ -88,7 +89,7 @@ fn describe_trial_load(material: &Material, step: &Recommendation) -> String {
 /// a closed loop, which excludes gossip.
 fn prove_command(material: &Material, protocol: &str) -> Option<String> {
     let rows = || material.results().filter(|row| row.protocol == protocol);
-    let is_refused = rows().any(|row| row.family == "gossip" || row.metric(metric::THROUGH_PIPE).is_some());
+    let is_refused = rows().any(|row| row.family == "gossip" || row.system == System::Program);
     (!is_refused && rows().any(|row| row.scenario.work.is_virtual()))
         .then(|| with_own_command(format!("cargo consensus-bench prove --protocol {protocol}")))
 }
