@@ -37,7 +37,7 @@ use consensus_bench_process::exit::{
 use consensus_bench_process::output::{has_failed, note, say};
 use consensus_bench_run::admission::Admission;
 use consensus_bench_run::estimate_capacity;
-use consensus_bench_run::hooks;
+use consensus_bench_run::hooks::{self, SetUpFailure};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::typed_arguments;
 use consensus_bench_run::settle::scaled_job_of;
@@ -280,9 +280,8 @@ impl Session {
             Ok(folder) => folder,
             Err(error) => return self.failed(id, &error.to_string()),
         };
-        if let Err(error) = hooks::before(job, &folder.path, self.options.verbosity) {
-            self.stopped = true;
-            return self.failed(id, &format!("{error}\nthe remaining benchmarks are skipped"));
+        if let Err(failure) = hooks::before(job, &folder.path, self.options.verbosity) {
+            return self.abandon_set_up(id, job, &folder, &failure);
         }
         self.record_topologies(job);
         let line = self.steps.begin(id);
@@ -339,13 +338,29 @@ impl Session {
             self.failed(id, "its numbers are kept, but not all of its histograms, see above");
         }
         self.descriptors.insert(job.name.clone(), job.protocol.descriptor());
+        self.run_post_hooks(id, job, folder, &row.outcome);
+    }
+
+    /// Stops the run after a job's pre hook has failed, and lets its post hooks clean up.
+    fn abandon_set_up(&mut self, id: &str, job: &Job, folder: &RunFolder, failure: &SetUpFailure) {
+        self.stopped = true;
+        let reason = failure.error.to_string();
+        self.failed(id, &format!("{reason}\nthe remaining benchmarks are skipped"));
+
+        if failure.needs_clean_up {
+            let outcome =
+                if interrupt::requested() { Outcome::Interrupted } else { Outcome::Failed { reason } };
+            self.run_post_hooks(id, job, folder, &outcome);
+        }
+    }
+
+    fn run_post_hooks(&mut self, id: &str, job: &Job, folder: &RunFolder, outcome: &Outcome) {
         // Hooks are given the path of the results.
-        if self.has_unwritten_rows && !job.scenario.hooks.post.is_empty() {
+        let results = folder.results_path();
+        if !job.scenario.hooks.post.is_empty() && (self.has_unwritten_rows || !results.exists()) {
             self.write(id, folder);
         }
-        if let Err(error) =
-            hooks::after(job, &folder.path, &folder.results_path(), &row, self.options.verbosity)
-        {
+        if let Err(error) = hooks::after(job, &folder.path, &results, outcome, self.options.verbosity) {
             self.failed(id, &error.to_string());
         }
     }

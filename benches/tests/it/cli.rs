@@ -504,6 +504,22 @@ fn hooks_run_around_each_protocol_and_a_failing_one_stops_the_run() {
 
 #[cfg(unix)]
 #[test]
+fn post_hooks_clean_up_after_a_set_up_that_did_not_end() {
+    let post = "'test -s \"$CONSENSUS_BENCH_RESULTS\" && echo $CONSENSUS_BENCH_OUTCOME > cleaned'";
+    for (pre, outcome) in [("'true', 'false'", "failed\n"), ("'kill -INT $PPID; sleep 50'", "interrupted\n")]
+    {
+        let hooks = format!("name = \"brief\"\n[scenario.hooks]\npre = [{pre}]\npost = [{post}]\n");
+        let place = Place::with("hooked.toml", SCENARIOS.replacen("name = \"brief\"\n", &hooks, 1));
+
+        let output = place.run("run -q --file hooked.toml --scenario brief --protocol raft-rs");
+        assert!(!output.status.success());
+        let cleaned = std::fs::read_to_string(place.path().join("cleaned"));
+        assert_eq!(cleaned.unwrap_or_default(), outcome, "{}", text(&output.stderr));
+    }
+}
+
+#[cfg(unix)]
+#[test]
 fn an_interrupt_keeps_what_was_measured_and_says_so() {
     let place = place();
     let mut child = place

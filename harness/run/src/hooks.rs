@@ -8,7 +8,7 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::results::Outcome;
 use consensus_bench_data::scenario::Hooks;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
@@ -56,14 +56,30 @@ pub enum HookError {
     Interrupted { when: &'static str, command: String },
 }
 
+/// The failure of a command before a job.
+#[derive(Debug)]
+pub struct SetUpFailure {
+    /// The reason.
+    pub error: HookError,
+    /// Whether the commands may have left something behind, for those [`after`] the job to clean up.
+    pub needs_clean_up: bool,
+}
+
 /// Runs the commands before a job, in order, until one fails.
-pub fn before(job: &Job, folder: &Path, verbosity: Verbosity) -> Result<(), HookError> {
+pub fn before(job: &Job, folder: &Path, verbosity: Verbosity) -> Result<(), SetUpFailure> {
     let hooks = &job.scenario.hooks;
-    hooks.pre.iter().try_for_each(|command| {
-        run("pre", command, hooks, &interrupt::requested, printer("pre", verbosity), |process| {
+    for (index, command) in hooks.pre.iter().enumerate() {
+        let ended = run("pre", command, hooks, &interrupt::requested, printer("pre", verbosity), |process| {
             set_environment(process, job, folder);
-        })
-    })
+        });
+
+        if let Err(error) = ended {
+            // A first command that fails by itself may be a guard, which must also keep the others from running.
+            let was_killed = matches!(error, HookError::TimedOut { .. } | HookError::Interrupted { .. });
+            return Err(SetUpFailure { error, needs_clean_up: index > 0 || was_killed });
+        }
+    }
+    Ok(())
 }
 
 /// Runs all commands after a job whose results are in `results`, and returns the first failure.
@@ -71,11 +87,11 @@ pub fn after(
     job: &Job,
     folder: &Path,
     results: &Path,
-    row: &ScenarioResult,
+    outcome: &Outcome,
     verbosity: Verbosity,
 ) -> Result<(), HookError> {
     let hooks = &job.scenario.hooks;
-    let outcome = match &row.outcome {
+    let outcome = match outcome {
         Outcome::Completed => "completed",
         Outcome::Interrupted => "interrupted",
         Outcome::Failed { .. } => "failed",
