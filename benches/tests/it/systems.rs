@@ -6,7 +6,8 @@ use skip::has_python;
 use crate::node_exits::place_with_server;
 use crate::place::Place;
 
-const WORK: &str = "measure = { kind = 'resources' }\nphase = [{ kind = 'steady', duration_s = 2, rate_per_s = 200 }]";
+const WORK: &str =
+    "measure = { kind = 'resources' }\nphase = [{ kind = 'steady', duration_s = 2, rate_per_s = 200 }]";
 
 fn run(place: &Place, protocol: &str) -> RunResults {
     let json = place.says(&format!("run -q --no-history --format json --file s.toml --protocol {protocol}"));
@@ -25,7 +26,9 @@ fn systems_in_other_processes_are_not_described_as_libraries() {
     skip::unless!(has_python());
     let place = place_with_server("proxy", WORK);
 
-    for (protocol, system) in [("./copying.toml", System::Server), ("raft-rs --place processes", System::Processes)] {
+    for (protocol, system) in
+        [("./copying.toml", System::Server), ("raft-rs --place processes", System::Processes)]
+    {
         let run = run(&place, protocol);
         let row = &run.results[0];
         assert_eq!(row.system, system);

@@ -27,7 +27,7 @@ pub fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
 /// Returns the words about the admitted jobs' memory that follow their duration. They are empty if the jobs need little.
 pub fn memory_words(admission: &Admission) -> String {
     match admission.needs.memory_bytes {
-        ..1e6 => String::new(),
+        ..50e6 => String::new(),
         bytes => format!(", with about {} of memory", in_unit(bytes, "bytes")),
     }
 }

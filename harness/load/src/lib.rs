@@ -13,7 +13,7 @@ pub mod no_op;
 mod pacer;
 pub mod phase;
 pub mod progress;
-mod recorder;
+pub mod recorder;
 pub mod reference;
 pub mod safety;
 pub mod spin;

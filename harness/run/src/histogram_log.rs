@@ -14,7 +14,8 @@ use hdrhistogram::serialization::{Deserializer, Serializer, V2DeflateSerializer}
 
 use consensus_bench_data::files::{FileError, write_atomically};
 use consensus_bench_data::results::ScenarioResult;
-use consensus_bench_load::generator::{IntervalRecord, PhaseRecord, Recorder};
+use consensus_bench_load::generator::{IntervalRecord, PhaseRecord};
+use consensus_bench_load::recorder::WindowRecord;
 use thiserror::Error;
 
 use crate::measure::{GeneratorRecord, OF};
@@ -138,15 +139,15 @@ fn write_to(
         // Histograms after the last interval are stamped with its end.
         let times = record.intervals.iter().map(time_of).chain(std::iter::repeat([end, Duration::ZERO]));
         for (responses, [start, duration]) in generator.responses.iter().zip(times) {
-            log.write_histogram(responses, start, duration, Tag::new(&tag))
+            log.write_histogram(&responses.unpack(), start, duration, Tag::new(&tag))
                 .map_err(|error| format!("{error:?}"))?;
         }
     }
     for block in &record.intervals {
         let [start, duration] = time_of(block);
-        let Recorder { requests, service, queue_delay, .. } = &block.window;
+        let WindowRecord { requests, service, queue_delay, .. } = &block.window;
         for (tag, histogram) in TAGS.into_iter().zip([&requests.response, service, queue_delay]) {
-            log.write_histogram(histogram, start, duration, Tag::new(tag))
+            log.write_histogram(&histogram.unpack(), start, duration, Tag::new(tag))
                 .map_err(|error| format!("{error:?}"))?;
         }
     }
@@ -161,6 +162,9 @@ fn write_to(
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_load::generator::Recorder;
+    use consensus_bench_load::recorder::PackedHistogram;
+
     use super::*;
 
     #[test]
@@ -174,7 +178,7 @@ mod tests {
             duration_ns: 1_000,
             covered_ns: 1_000,
             offered_per_s: 1.0,
-            window: window.clone(),
+            window: window.clone().finish(None),
             observed: Default::default(),
             cpu: None,
             heap: None,
@@ -184,7 +188,11 @@ mod tests {
         let path = folder.path().join("phase.hlog");
         let name = "host1".into();
         let outside_stalls = Vec::new();
-        let generator = GeneratorRecord { name, responses: vec![window.service.clone(); 2], outside_stalls };
+        let generator = GeneratorRecord {
+            name,
+            responses: vec![PackedHistogram::of(&window.service); 2],
+            outside_stalls,
+        };
         write_with_machine(&path, &record, Some(&window.queue_delay), &[generator]).unwrap();
         let of = |tag| read(&path, tag).unwrap();
         assert_eq!(of("response").unwrap(), window.requests.response);

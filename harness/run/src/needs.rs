@@ -11,6 +11,7 @@ use consensus_bench_data::scenario::{
     Work,
 };
 use consensus_bench_data::summary::fixed_commands;
+use consensus_bench_load::generator::Recorder;
 use consensus_bench_load::quantity::in_unit;
 use protocol_core::open_files;
 use protocol_live::Server;
@@ -35,6 +36,9 @@ const SIMULATED_EVENT_REQUEST_S: f64 = 1.5e-6;
 const BYTES_PER_SIMULATED_REQUEST: f64 = 400.0;
 /// The memory that an open loop in virtual time keeps of each request for its numbers.
 const BYTES_PER_COUNTED_REQUEST: f64 = 8.0;
+/// The memory that remains of an interval with few requests, and of a phase: the machine's delays and the phase's results.
+const BYTES_PER_PACKED_INTERVAL: f64 = 5e3;
+const BYTES_PER_PHASE: f64 = 250e3;
 /// The share of the timeout for which an overloaded cluster is given work.
 const SUBMITTED_SHARE: f64 = 0.25;
 /// The time within which the commands of an open loop share a batch.
@@ -214,7 +218,16 @@ fn load_needs(job: &Job, logs: &mut Logs) -> Needs {
         let overload = logs.capacity_per_s().map_or(0.0, |per_s| overload_bytes(scenario, phase, per_s));
         phase_needs(job, phase).then(Needs::new(0.0, overload))
     };
-    scenario.phases.iter().map(of_phase).fold(Needs::default(), Needs::then).beside(Needs::new(0.0, kept))
+    let phases = scenario.phases.iter().map(of_phase).fold(Needs::default(), Needs::then);
+    phases.beside(Needs::new(0.0, kept + records_bytes(scenario)))
+}
+
+/// Returns the memory of the phases' records. Those of the current phase can take any time, and the others are packed.
+fn records_bytes(scenario: &Scenario) -> f64 {
+    let intervals = || scenario.phases.iter().map(Phase::most_intervals);
+    let recording = intervals().max().unwrap_or(0) * Recorder::bytes(scenario.timeout());
+    let packed = intervals().sum::<usize>() as f64 * BYTES_PER_PACKED_INTERVAL;
+    recording as f64 + packed + scenario.phases.len() as f64 * BYTES_PER_PHASE
 }
 
 /// Returns the memory of the requests that exceed a cluster's capacity. Those that wait in front of it have no payload yet.

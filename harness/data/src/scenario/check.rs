@@ -289,7 +289,7 @@ impl Checker<'_> {
                     1e7,
                     "0 to 10000000",
                 )?;
-                // Every interval keeps its histograms (about half a mebibyte) until the phase ends.
+                // Every interval keeps its histograms (about a megabyte) until the phase ends.
                 let interval = ramp.interval_s;
                 let fits = interval <= phase.duration_s && phase.duration_s / interval <= MAX_INTERVALS;
                 let allowed = "a value between duration_s / 500 and duration_s";

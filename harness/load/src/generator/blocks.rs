@@ -1,6 +1,6 @@
 //! Quantiles of resampled blocks of time.
 
-use hdrhistogram::Histogram;
+use crate::recorder::PackedHistogram;
 
 /// The histograms of blocks, stored as a list of their recorded values. The quantile of a resample then needs only a
 /// short scan instead of a sum of whole histograms.
@@ -14,12 +14,11 @@ pub struct BlockCounts {
 
 impl BlockCounts {
     /// Collects the recorded values of `blocks`.
-    pub fn of(blocks: &[&Histogram<u64>]) -> Self {
-        let of_block = |(block, histogram): (usize, &&Histogram<u64>)| {
-            let steps = histogram.iter_recorded();
-            steps.map(|step| (step.value_iterated_to(), step.count_at_value(), block)).collect::<Vec<_>>()
-        };
-        let mut steps: Vec<_> = blocks.iter().enumerate().flat_map(of_block).collect();
+    pub fn of(blocks: &[&PackedHistogram]) -> Self {
+        let mut steps = Vec::new();
+        for (block, histogram) in blocks.iter().enumerate() {
+            steps.extend(histogram.steps().iter().map(|&(value, count)| (value, count, block)));
+        }
         steps.sort_unstable();
         BlockCounts { steps, totals: blocks.iter().map(|histogram| histogram.len()).collect() }
     }
@@ -49,6 +48,8 @@ impl BlockCounts {
 
 #[cfg(test)]
 mod tests {
+    use hdrhistogram::Histogram;
+
     use super::*;
 
     #[test]
@@ -60,7 +61,7 @@ mod tests {
         };
         let low = histogram(1..3_000);
         let high = histogram(2_000..9_000);
-        let counts = BlockCounts::of(&[&low, &high]);
+        let counts = BlockCounts::of(&[&PackedHistogram::of(&low), &PackedHistogram::of(&high)]);
         // The high block is drawn twice, as can happen in a resample.
         let mut sum = low.clone();
         sum.add(&high).unwrap();

@@ -114,6 +114,7 @@ pub fn run_phase(pacer: &Pacer, load: &OpenLoop<'_>, phase: &Phase, mut control:
         intervals.max_count = intervals.planned;
     }
     load.progress.phase(phase.kind.name(), Duration::from_secs_f64(phase.duration_s));
+    load.book.pack_past_windows();
     let spare_count = MAX_SPARE_RECORDERS.min(intervals.planned + 1);
     let mut spare: Vec<_> = (0..spare_count).map(|_| load.book.new_recorder()).collect();
     let mut begin_window = || load.book.begin_window(spare.pop().unwrap_or_else(|| load.book.new_recorder()));
@@ -158,9 +159,18 @@ pub fn run_phase(pacer: &Pacer, load: &OpenLoop<'_>, phase: &Phase, mut control:
         }
     }
     load.book.discard(window);
+    load.book.end_phase(records.iter().map(|record| record.window));
     let waited = run_delay_ns().zip(run_delay).map(|(after, before)| after.saturating_sub(before));
     let elapsed = (pacer.now_ns() - phase_start_ns).saturating_sub(waited_for_turns_ns).max(1);
     SentPhase { intervals: records, run_delay_ratio: waited.map(|waited| waited as f64 / elapsed as f64) }
+}
+
+impl Phase {
+    /// Returns the most intervals that the phase has. Each needs a [`Recorder`](super::Recorder) until the next phase
+    /// begins.
+    pub fn most_intervals(&self) -> usize {
+        Intervals::for_phase(self).max_count
+    }
 }
 
 fn is_adaptive(phase: &Phase) -> bool {

@@ -8,11 +8,11 @@ use protocol_core::Observation;
 
 use crate::ledger::{Counts, Tally, WindowId};
 use crate::machine::CpuTimes;
-use crate::recorder::{Recorder, add_histogram, new_histogram};
+use crate::recorder::{PackedHistogram, WindowRecord, new_histogram};
 use crate::resources::HeapSpent;
 
 /// The measurements of one interval.
-pub struct IntervalRecord<W = Recorder> {
+pub struct IntervalRecord<W = WindowRecord> {
     /// The start, in nanoseconds since the run's epoch.
     pub start_ns: u64,
     /// The length in nanoseconds.
@@ -32,7 +32,7 @@ pub struct IntervalRecord<W = Recorder> {
 }
 
 /// The measurements of one phase, or of several together.
-pub struct PhaseRecord<W = Recorder> {
+pub struct PhaseRecord<W = WindowRecord> {
     /// The intervals of the phase.
     pub intervals: Vec<IntervalRecord<W>>,
     /// The time that this process's runnable threads waited for a core, divided by the phase's duration, or `None` if
@@ -86,7 +86,7 @@ impl<W> PhaseRecord<W> {
 
 impl PhaseRecord {
     /// Returns the records of the intervals' requests.
-    pub fn windows(&self) -> impl Iterator<Item = &Recorder> {
+    pub fn windows(&self) -> impl Iterator<Item = &WindowRecord> {
         self.intervals.iter().map(|interval| &interval.window)
     }
 
@@ -101,10 +101,11 @@ impl PhaseRecord {
         self.merged(|window| &window.queue_delay)
     }
 
-    fn merged(&self, of: fn(&Recorder) -> &Histogram<u64>) -> Histogram<u64> {
+    fn merged(&self, of: fn(&WindowRecord) -> &PackedHistogram) -> Histogram<u64> {
         let mut histograms = self.windows().map(of);
-        let mut all = histograms.next().cloned().unwrap_or_else(|| new_histogram(Duration::ZERO));
-        histograms.for_each(|more| add_histogram(&mut all, more));
+        let mut all =
+            histograms.next().map_or_else(|| new_histogram(Duration::ZERO), PackedHistogram::unpack);
+        histograms.for_each(|more| more.add_to(&mut all));
         all
     }
 }

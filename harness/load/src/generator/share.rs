@@ -4,7 +4,7 @@ use protocol_core::CommandId;
 use serde::{Deserialize, Serialize};
 
 use super::phase_record::{IntervalRecord, PhaseRecord};
-use crate::recorder::Recorder;
+use crate::recorder::WindowRecord;
 
 /// The part of a load that one generator sends. All generators compute the same schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ pub struct PartOfPhase {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct GeneratorInterval {
-    window: Recorder,
+    window: WindowRecord,
     /// The share of the schedule that was sent.
     covered: f64,
     /// The CPU time of the sending thread.
@@ -65,7 +65,7 @@ struct GeneratorInterval {
 
 impl PartOfPhase {
     /// Returns the records of the intervals' requests.
-    pub fn windows(&self) -> impl Iterator<Item = &Recorder> {
+    pub fn windows(&self) -> impl Iterator<Item = &WindowRecord> {
         self.intervals.iter().map(|interval| &interval.window)
     }
 }

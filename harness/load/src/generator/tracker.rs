@@ -1,5 +1,6 @@
 //! Keeps the ledger of an open loop in real time, which the sending thread shares with the threads that answer.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ use crate::machine::CpuTimes;
 use crate::machine::stall_watch::wait_until_caught_up;
 use crate::machine::stalls::{Stalls, stalled_ns};
 use crate::pacer::Pacer;
-use crate::recorder::{OutsideStalls, Recorder, new_histogram};
+use crate::recorder::{Recorder, StallFilter, WindowRecord, new_histogram};
 use crate::safety::{Journal, Registers};
 use crate::spin::Spin;
 
@@ -46,6 +47,13 @@ impl BookState {
     }
 }
 
+/// The windows of the phases that have been sent.
+#[derive(Default)]
+struct PastWindows {
+    unpacked: Vec<WindowId>,
+    packed: VecDeque<(WindowId, WindowRecord)>,
+}
+
 /// The request tracker of one run. The sending thread shares it with the threads that answer.
 pub struct RequestTracker {
     epoch: Instant,
@@ -56,6 +64,8 @@ pub struct RequestTracker {
     checker: Mutex<Option<(Registers, Journal)>>,
     /// The way from the backlog to the cluster, or `None` before the first phase.
     outlet: Mutex<Option<Outlet>>,
+    /// The threads that answer never wait for this lock.
+    past: Mutex<PastWindows>,
     submitted: AtomicU64,
     stalls: Option<Arc<Stalls>>,
     /// This generator's share of the load, or `None` if it sends all requests.
@@ -86,6 +96,7 @@ impl RequestTracker {
             state: Mutex::new(state),
             checker: Mutex::default(),
             outlet: Mutex::default(),
+            past: Mutex::default(),
             submitted: AtomicU64::new(0),
             stalls: None,
             share: None,
@@ -297,7 +308,7 @@ impl RequestTracker {
             recorder.reads = Some(new_histogram(self.timeout));
         }
         if self.stalls.is_some() {
-            recorder.outside_stalls = Some(OutsideStalls::new(self.timeout));
+            recorder.stall_filter = Some(StallFilter::new(self.timeout));
         }
         recorder
     }
@@ -344,11 +355,43 @@ impl RequestTracker {
     }
 
     fn with_requests(&self, interval: IntervalRecord<WindowId>) -> IntervalRecord {
-        let mut recorder = self.state().ledger.take(interval.window);
-        if let (Some(outside), Some(stalls)) = (&mut recorder.outside_stalls, &self.stalls) {
-            outside.finish(stalls);
-        }
-        interval.with_window(recorder)
+        let packed = &mut locked(&self.past).packed;
+        let place = packed.iter().position(|(window, _)| *window == interval.window);
+        let record = match place.and_then(|place| packed.remove(place)) {
+            Some((_, record)) => record,
+            None => self.pack(interval.window),
+        };
+        interval.with_window(record)
+    }
+
+    /// Notes the windows of a phase that has been sent, to [pack](Self::pack_past_windows) them later.
+    pub(super) fn end_phase(&self, windows: impl Iterator<Item = WindowId>) {
+        locked(&self.past).unpacked.extend(windows);
+    }
+
+    /// Packs the records of earlier phases whose requests have ended, so that their memory does not add up.
+    pub(super) fn pack_past_windows(&self) {
+        let PastWindows { unpacked, packed } = &mut *locked(&self.past);
+        unpacked.retain(|&window| {
+            let mut state = self.state();
+            // It was taken meanwhile.
+            let Some(recorder) = state.ledger.window(window) else { return false };
+            let filter = recorder.stall_filter.as_ref().zip(self.stalls.as_deref());
+            if recorder.requests.counts.open() > 0
+                || filter.is_some_and(|(filter, stalls)| !filter.can_finish(stalls))
+            {
+                return true;
+            }
+
+            drop(state);
+            packed.push_back((window, self.pack(window)));
+            false
+        });
+    }
+
+    fn pack(&self, window: WindowId) -> WindowRecord {
+        let recorder = self.state().ledger.take(window);
+        recorder.finish(self.stalls.as_deref())
     }
 
     /// Returns the counts of all requests so far.
@@ -470,8 +513,8 @@ impl RequestTracker {
         if let Some(reads) = window.reads.as_mut().filter(|_| is_read) {
             reads.saturating_record(end.response_ns);
         }
-        if let (Some(outside), Some(stalls)) = (&mut window.outside_stalls, &self.stalls) {
-            outside.record(end, stalls);
+        if let (Some(filter), Some(stalls)) = (&mut window.stall_filter, &self.stalls) {
+            filter.record(end, stalls);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-use super::{add_histogram, new_histogram};
+use super::{PackedHistogram, new_histogram};
 use crate::ledger::RequestEnd;
 use crate::machine::stalls::{Stalls, is_mostly_stalled};
 
@@ -17,31 +17,42 @@ const BATCH_SIZE: usize = 512;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OutsideStalls {
     /// The response times of the requests that no stall affected.
-    #[serde(with = "super::encoded")]
-    pub response: Histogram<u64>,
+    pub response: PackedHistogram,
     /// The number of requests that were excluded because a stall affected them.
     pub left_out: u64,
-    #[serde(skip)]
-    waiting: Vec<RequestEnd>,
-    /// The response times of the excluded requests.
-    #[serde(skip)]
-    stalled_ns: Vec<u64>,
 }
 
 impl OutsideStalls {
+    pub(super) fn add(&mut self, other: &OutsideStalls) {
+        self.response.add(&other.response);
+        self.left_out += other.left_out;
+    }
+}
+
+/// Sorts the requests of a window by whether a stall affected them.
+#[derive(Clone, Debug)]
+pub(crate) struct StallFilter {
+    /// The response times of the requests that no stall affected.
+    response: Histogram<u64>,
+    waiting: Vec<RequestEnd>,
+    /// The response times of the excluded requests.
+    stalled_ns: Vec<u64>,
+}
+
+impl StallFilter {
     /// Creates an empty window for requests with this timeout.
     pub(crate) fn new(timeout: Duration) -> Self {
-        OutsideStalls {
+        StallFilter {
             response: new_histogram(timeout),
-            left_out: 0,
             stalled_ns: Vec::new(),
             waiting: Vec::with_capacity(2 * BATCH_SIZE),
         }
     }
 
-    pub(super) fn add(&mut self, other: &OutsideStalls) {
-        add_histogram(&mut self.response, &other.response);
-        self.left_out += other.left_out;
+    /// Returns whether all stalls are known up to the ends of the requests so far.
+    pub(crate) fn can_finish(&self, stalls: &Stalls) -> bool {
+        let known_until_ns = stalls.known_until_ns();
+        self.waiting.iter().all(|one| one.ended_ns <= known_until_ns)
     }
 
     pub(crate) fn record(&mut self, end: RequestEnd, stalls: &Stalls) {
@@ -52,9 +63,11 @@ impl OutsideStalls {
     }
 
     /// Classifies all remaining requests. The caller must first wait until all stalls up to their ends are known.
-    pub(crate) fn finish(&mut self, stalls: &Stalls) {
+    pub(crate) fn finish(mut self, stalls: &Stalls) -> OutsideStalls {
         self.classify_until(stalls, u64::MAX);
+        let left_out = self.stalled_ns.len() as u64;
         self.restore_shares();
+        OutsideStalls { response: PackedHistogram::of(&self.response), left_out }
     }
 
     /// Thins out the slow requests, whose share has grown because only faster ones were excluded.
@@ -93,7 +106,6 @@ impl OutsideStalls {
         for one in self.waiting.drain(..known) {
             // Failures are always recorded, even during a stall, so that failing cannot improve a percentile.
             if one.is_answered() && is_mostly_stalled(&recent, one.due_ns, one.ended_ns) {
-                self.left_out += 1;
                 self.stalled_ns.push(one.response_ns);
             } else {
                 self.response.saturating_record(one.response_ns);
@@ -118,7 +130,7 @@ mod tests {
     #[test]
     fn requests_affected_by_a_stall_are_counted_separately() {
         let stalls = Stalls::new(1);
-        let mut windows = [(); 2].map(|()| OutsideStalls::new(Duration::from_secs(1)));
+        let mut windows = [(); 2].map(|()| StallFilter::new(Duration::from_secs(1)));
         for wake in 1..=50 {
             stalls.record_wake_up(0, wake_up(wake * MS, wake * MS + 20_000));
         }
@@ -131,7 +143,7 @@ mod tests {
         windows[0].record(RequestEnd::new(51 * MS, 51 * MS, 53 * MS, Err(SubmitError::Lost), None), &stalls);
         windows[1].record(request(60, 70_000), &stalls);
         stalls.record_wake_up(0, wake_up(51 * MS, 55 * MS));
-        windows.iter_mut().for_each(|window| window.finish(&stalls));
+        let windows = windows.map(|window| window.finish(&stalls));
         assert_eq!(windows.map(|window| (window.response.len(), window.left_out)), [(3, 1), (1, 0)]);
     }
 
@@ -142,15 +154,15 @@ mod tests {
             stalls.record_wake_up(0, wake_up(wake * MS, wake * MS + 20_000));
         }
         stalls.record_wake_up(0, wake_up(51 * MS, 55 * MS));
-        let mut window = OutsideStalls::new(Duration::from_secs(1));
+        let mut window = StallFilter::new(Duration::from_secs(1));
         for (count, due_ns, took_ns) in
             [(300, 52 * MS, 3 * MS), (660, 60 * MS, 50_000), (40, 60 * MS, 500 * MS)]
         {
             (0..count).for_each(|_| window.record(RequestEnd::answered(due_ns, due_ns + took_ns), &stalls));
         }
-        window.finish(&stalls);
+        let window = window.finish(&stalls);
         assert_eq!((window.response.len(), window.left_out), (700, 300));
-        assert_eq!(window.response.count_between(MS, 1_000 * MS), 28, "4 % of 700");
+        assert_eq!(window.response.unpack().count_between(MS, 1_000 * MS), 28, "4 % of 700");
     }
 
     #[test]
@@ -162,7 +174,7 @@ mod tests {
             StallWatch::start(&crate::pacer::Pacer::start(), None, &SystemClock::ThisProcess).unwrap();
         let stalls = watch.stalls().clone();
         drop(watch);
-        let mut window = OutsideStalls::new(Duration::from_secs(1));
+        let mut window = StallFilter::new(Duration::from_secs(1));
         let next_day_ns = 86_400_000 * MS;
         for _ in 0..10 * BATCH_SIZE {
             window.record(RequestEnd::answered(next_day_ns, next_day_ns + 9), &stalls);
@@ -173,7 +185,7 @@ mod tests {
     #[test]
     fn buffered_requests_are_processed_before_the_window_ends() {
         let stalls = Stalls::new(1);
-        let mut window = OutsideStalls::new(Duration::from_secs(1));
+        let mut window = StallFilter::new(Duration::from_secs(1));
         for request in 0..10 * BATCH_SIZE as u64 {
             stalls.record_wake_up(0, wake_up(request * MS, request * MS + 20_000));
             window.record(RequestEnd::answered(request * MS, request * MS + 9), &stalls);

@@ -4,7 +4,7 @@ use hdrhistogram::Histogram;
 use protocol_core::Phases;
 use serde::{Deserialize, Serialize};
 
-use super::add_histogram;
+use super::{PackedHistogram, histogram_up_to};
 
 /// The number of significant decimal digits. It is low because there are many histograms and means use exact sums.
 const PRECISION: u8 = 2;
@@ -52,19 +52,15 @@ impl LatencyPart {
 
 /// Times of acknowledged requests by part, in nanoseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct PartTimes {
-    #[serde(with = "super::encoded::all")]
-    histograms: [Histogram<u64>; LatencyPart::ALL.len()],
+pub struct PartTimes<H = Histogram<u64>> {
+    histograms: [H; LatencyPart::ALL.len()],
     totals: [u64; LatencyPart::ALL.len()],
 }
 
 impl PartTimes {
     /// Creates empty histograms. Percentiles clamp times to `highest`.
     pub fn new(highest: u64) -> Self {
-        let histogram = |_| match Histogram::new_with_bounds(1, highest.max(2), PRECISION) {
-            Ok(histogram) => histogram,
-            Err(error) => unreachable!("histogram bounds 1 to {highest} should be valid: {error}"),
-        };
+        let histogram = |_| histogram_up_to(highest.max(2), PRECISION);
         PartTimes { histograms: std::array::from_fn(histogram), totals: [0; LatencyPart::ALL.len()] }
     }
 
@@ -77,18 +73,30 @@ impl PartTimes {
         }
     }
 
+    pub(super) fn counters(&self) -> usize {
+        self.histograms.iter().map(Histogram::distinct_values).sum()
+    }
+
+    pub(super) fn packed(&self) -> PartTimes<PackedHistogram> {
+        PartTimes { histograms: self.histograms.each_ref().map(PackedHistogram::of), totals: self.totals }
+    }
+}
+
+impl PartTimes<PackedHistogram> {
     /// Adds another generator's measurements.
-    pub(super) fn add(&mut self, other: &PartTimes) {
+    pub(super) fn add(&mut self, other: &Self) {
         for (mine, theirs) in self.histograms.iter_mut().zip(&other.histograms) {
-            add_histogram(mine, theirs);
+            mine.add(theirs);
         }
         for (mine, theirs) in self.totals.iter_mut().zip(other.totals) {
             *mine += theirs;
         }
     }
+}
 
+impl<H> PartTimes<H> {
     /// Returns the histogram of one part.
-    pub fn histogram(&self, part: LatencyPart) -> &Histogram<u64> {
+    pub fn histogram(&self, part: LatencyPart) -> &H {
         &self.histograms[part as usize]
     }
 
@@ -122,7 +130,7 @@ impl SpanTotals {
     }
 
     /// Adds the totals of already recorded requests, including their service time.
-    pub fn include(&mut self, requests: u64, service_ns: u64, times: &PartTimes) {
+    pub fn include<H>(&mut self, requests: u64, service_ns: u64, times: &PartTimes<H>) {
         self.requests += requests;
         self.add_service_ns(service_ns);
         for part in LatencyPart::ALL.into_iter().filter(|&part| part != LatencyPart::Answer) {

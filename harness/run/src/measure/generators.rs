@@ -4,7 +4,7 @@
 use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{Better, Metric};
 use consensus_bench_load::generator::OutsideStalls;
-use hdrhistogram::Histogram;
+use consensus_bench_load::recorder::PackedHistogram;
 
 use super::{quantile_of_blocks, ratio_of_blocks};
 
@@ -13,7 +13,7 @@ pub(crate) struct GeneratorRecord {
     /// The generator's name, which is derived from its host.
     pub(crate) name: String,
     /// The response times of each interval.
-    pub(crate) responses: Vec<Histogram<u64>>,
+    pub(crate) responses: Vec<PackedHistogram>,
     /// The response times outside the stalls of the generator's machine. It is empty if that machine was not watched.
     pub(crate) outside_stalls: Vec<OutsideStalls>,
 }
@@ -21,7 +21,7 @@ pub(crate) struct GeneratorRecord {
 impl GeneratorRecord {
     pub(crate) fn metrics(&self, seed: u64) -> Vec<Metric> {
         let own = |key: &Key| key.at(Part::Host(self.name.clone()));
-        let responses: Vec<&Histogram<u64>> = self.responses.iter().collect();
+        let responses: Vec<&PackedHistogram> = self.responses.iter().collect();
         let quantile = |(key, quantile)| Metric {
             better: Better::Neither,
             ..quantile_of_blocks(&own(key), quantile, &responses, seed)
@@ -54,6 +54,8 @@ pub(crate) fn names(hosts: &[&str]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use hdrhistogram::Histogram;
+
     use super::*;
 
     #[test]
@@ -66,8 +68,11 @@ mod tests {
     fn a_generator_has_its_own_percentiles() {
         let mut times = Histogram::new_with_bounds(1, 1_000_000, 3).unwrap();
         (1..=100).for_each(|value| times.record(value * 1_000).unwrap());
-        let record =
-            GeneratorRecord { name: "a".into(), responses: vec![times; 4], outside_stalls: Vec::new() };
+        let record = GeneratorRecord {
+            name: "a".into(),
+            responses: vec![PackedHistogram::of(&times); 4],
+            outside_stalls: Vec::new(),
+        };
         let metrics = record.metrics(1);
         let names: Vec<&str> = metrics.iter().map(|metric| metric.key.name()).collect();
         assert_eq!(names, ["response_ns_p50@a", "response_ns_p99@a"]);

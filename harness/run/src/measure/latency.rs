@@ -2,9 +2,9 @@
 
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::Metric;
-use consensus_bench_load::generator::{LatencyPart, OutsideStalls, PhaseRecord, Recorder};
+use consensus_bench_load::generator::{LatencyPart, OutsideStalls, PhaseRecord};
+use consensus_bench_load::recorder::{PackedHistogram, WindowRecord};
 use consensus_bench_stats::bootstrap_interval;
-use hdrhistogram::Histogram;
 
 use super::{PhaseTotals, RESAMPLES, quantile_of_blocks};
 
@@ -35,7 +35,7 @@ pub(crate) fn latency_metrics_outside_stalls(windows: &[&OutsideStalls], seed: u
 }
 
 /// Returns the further percentiles, the mean and the standard deviation of these blocks of response times.
-fn distribution(blocks: &[&Histogram<u64>], variant: Variant, seed: u64) -> Vec<Metric> {
+fn distribution(blocks: &[&PackedHistogram], variant: Variant, seed: u64) -> Vec<Metric> {
     let percentiles = metric::FURTHER_PERCENTILES
         .map(|(key, quantile)| quantile_of_blocks(&key.with(variant), quantile, blocks, seed));
     let moments = Moments::of(blocks);
@@ -46,7 +46,7 @@ fn distribution(blocks: &[&Histogram<u64>], variant: Variant, seed: u64) -> Vec<
 
 impl PhaseTotals<'_> {
     /// Returns the mean over acknowledged requests of a time whose exact sum is known.
-    fn mean(&self, key: &Key, total_ns: impl Fn(&Recorder) -> u64) -> Metric {
+    fn mean(&self, key: &Key, total_ns: impl Fn(&WindowRecord) -> u64) -> Metric {
         self.ratio(key, |block| total_ns(&block.window) as f64, |block| block.counts().answered as f64)
     }
 }
@@ -72,12 +72,12 @@ impl PowerSums {
 struct Moments(Vec<PowerSums>);
 
 impl Moments {
-    fn of(blocks: &[&Histogram<u64>]) -> Self {
-        let sum = |block: &&Histogram<u64>| {
+    fn of(blocks: &[&PackedHistogram]) -> Self {
+        let sum = |block: &&PackedHistogram| {
             let mut sum = PowerSums::default();
-            for step in block.iter_recorded() {
-                let value = step.value_iterated_to() as f64;
-                let count = step.count_at_value() as f64;
+            for &(value, count) in block.steps() {
+                let value = value as f64;
+                let count = count as f64;
                 sum.count += count;
                 sum.first += count * value;
                 sum.second += count * value * value;

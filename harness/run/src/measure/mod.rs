@@ -19,7 +19,6 @@ mod virtual_faults;
 mod virtual_window;
 
 use consensus_bench_data::metric;
-use hdrhistogram::Histogram;
 use protocol_core::{Counters, Floors, MessageKind};
 
 pub(crate) use changes::{ProcedureCosts, procedure_floor, procedure_metrics, transfer_floor};
@@ -52,8 +51,9 @@ pub use virtual_window::Latencies;
 use consensus_bench_data::machine::CpuTimes;
 use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{Interval, Metric};
-use consensus_bench_load::generator::{BlockCounts, IntervalRecord, PhaseRecord, Recorder};
+use consensus_bench_load::generator::{BlockCounts, IntervalRecord, PhaseRecord};
 use consensus_bench_load::ledger::{Counts, Tally};
+use consensus_bench_load::recorder::{PackedHistogram, WindowRecord};
 use consensus_bench_stats::bootstrap_interval;
 
 use crate::resources::HeapSpent;
@@ -107,6 +107,7 @@ pub fn disturbances(metrics: &[Metric]) -> Vec<String> {
 /// Converts an interval's record to the form stored in results.
 pub fn interval(record: &IntervalRecord, phase_start_ns: u64) -> Interval {
     let Tally { counts, response } = &record.window.requests;
+    let response = response.unpack();
     let spent = counter_delta(record);
     let protocol = spent.of(MessageKind::Protocol);
     Interval {
@@ -164,8 +165,8 @@ impl PhaseTotals<'_> {
         })
     }
 
-    fn quantile(&self, key: &Key, quantile: f64, of: impl Fn(&Recorder) -> &Histogram<u64>) -> Metric {
-        let blocks: Vec<&Histogram<u64>> = self.record.windows().map(of).collect();
+    fn quantile(&self, key: &Key, quantile: f64, of: impl Fn(&WindowRecord) -> &PackedHistogram) -> Metric {
+        let blocks: Vec<&PackedHistogram> = self.record.windows().map(of).collect();
         quantile_of_blocks(key, quantile, &blocks, self.seed)
     }
 
@@ -177,15 +178,12 @@ impl PhaseTotals<'_> {
 
     /// Returns the costs per commit.
     fn costs(&self, floors: Floors) -> Vec<Metric> {
-        let costs = self.counted_costs(floors);
-        if self.record.intervals.iter().any(|block| has_counters(&block.observed.1.total())) {
-            return costs;
+        let mut costs = self.counted_costs(floors);
+        // A cluster without counters reports zeros, which are no measurements.
+        if !self.record.intervals.iter().any(|block| has_counters(&block.observed.1.total())) {
+            costs.retain(|cost| cost.value > 0.0);
         }
-        // Servers report no counters, so only externally visible costs are known. For servers that run elsewhere, even
-        // those are unknown.
-        const EXTERNALLY_VISIBLE: [&Key; 3] =
-            [metric::BYTES_PER_COMMIT, metric::CPU_NS_PER_COMMIT, metric::GENERATOR_CPU_NS_PER_REQUEST];
-        costs.into_iter().filter(|cost| EXTERNALLY_VISIBLE.contains(&&cost.key) && cost.value > 0.0).collect()
+        costs
     }
 
     fn counted_costs(&self, floors: Floors) -> Vec<Metric> {
@@ -268,7 +266,7 @@ impl PhaseTotals<'_> {
 }
 
 /// Returns a quantile of all blocks combined, with its bootstrap interval over the blocks.
-fn quantile_of_blocks(key: &Key, quantile: f64, blocks: &[&Histogram<u64>], seed: u64) -> Metric {
+fn quantile_of_blocks(key: &Key, quantile: f64, blocks: &[&PackedHistogram], seed: u64) -> Metric {
     let counts = BlockCounts::of(blocks);
     let all: Vec<usize> = (0..blocks.len()).collect();
     let value = counts.quantile(quantile, &all.iter().collect::<Vec<_>>());

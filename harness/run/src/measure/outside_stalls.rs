@@ -10,6 +10,7 @@ use consensus_bench_data::results::{Metric, left_out, may_leave_out};
 use consensus_bench_load::generator::OutsideStalls;
 use consensus_bench_load::machine::quota::Periods;
 use consensus_bench_load::quantity;
+use consensus_bench_load::recorder::PackedHistogram;
 use hdrhistogram::Histogram;
 
 use super::{ACHIEVED_AT_LEAST, quantile_of_blocks, ratio_of_blocks};
@@ -38,7 +39,7 @@ pub(crate) fn metrics_outside_stalls(
         .map(|window| (window.left_out as f64, (window.left_out + window.response.len()) as f64))
         .collect();
     let stalled = ratio_of_blocks(metric::STALLED_SHARE, &shares, seed);
-    let responses: Vec<&Histogram<u64>> = windows.iter().map(|window| &window.response).collect();
+    let responses: Vec<&PackedHistogram> = windows.iter().map(|window| &window.response).collect();
     let remaining: u64 = responses.iter().map(|response| response.len()).sum();
     let throttled = periods.throttled_share();
     let leaves_out =
@@ -101,8 +102,6 @@ pub(crate) fn disturbances_outside_stalls(lateness: &Histogram<u64>, metrics: &[
 
 #[cfg(test)]
 mod tests {
-    use serde::Serialize;
-
     use super::*;
 
     const MS: f64 = 1e6;
@@ -115,15 +114,8 @@ mod tests {
         times
     }
 
-    /// Builds a window from the serialized form that generators send.
     fn window(response: Histogram<u64>, left_out: u64) -> OutsideStalls {
-        #[derive(Serialize)]
-        struct Window {
-            #[serde(with = "consensus_bench_load::generator::encoded")]
-            response: Histogram<u64>,
-            left_out: u64,
-        }
-        serde_json::from_value(serde_json::to_value(Window { response, left_out }).unwrap()).unwrap()
+        OutsideStalls { response: PackedHistogram::of(&response), left_out }
     }
 
     /// Evaluates a phase with `remaining` requests of 6 ms and `left_out` stalled requests of 317 ms. Returns the
@@ -132,7 +124,7 @@ mod tests {
         let mut all = times(remaining, 6.0);
         all.add(times(left_out, 317.0)).unwrap();
         let mut metrics = [(metric::RESPONSE_NS_P50, 0.5), (metric::RESPONSE_NS_P99, 0.99)]
-            .map(|(key, quantile)| quantile_of_blocks(key, quantile, &[&all], 1))
+            .map(|(key, quantile)| quantile_of_blocks(key, quantile, &[&PackedHistogram::of(&all)], 1))
             .to_vec();
         let delays = times(1_000, 0.06);
         let windows = [&window(times(remaining, 6.0), left_out)];
