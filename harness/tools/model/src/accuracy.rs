@@ -16,8 +16,8 @@ use consensus_bench_data::summary::{AVAILABILITY, MEMORY_COMMANDS, ON_TIME, ON_T
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::reference::{
-    AGEING, DELAY, FLUSHES, GROWTH, KEPT, KEPT_COMMANDS, PAUSE, REFERENCE, SILENCE,
-    SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK, YOUNG_COMMANDS, growing_work_ns,
+    AGEING, DELAY, FLUSHES, GROWTH, KEPT, KEPT_COMMANDS, PAUSE, REFERENCE, SILENCE, SILENCE_PERIOD, TAIL,
+    TAIL_SHARE, WORK, YOUNG_COMMANDS, growing_work_ns,
 };
 use consensus_bench_run::job::Job;
 use consensus_bench_run::job::Limits;

@@ -59,7 +59,7 @@ pub(super) fn cores_busy(facts: &Facts) -> Option<Finding> {
     let share = facts.cpu_machine_share.filter(|&share| share > MAX_MACHINE_CPU_SHARE)?;
     let mut reason = format!("the machine's cores were busy for {:.0} % of the time", share * 100.0);
     if let Some(cores) = facts.cpu_process_cores {
-        reason += &format!("; this process used {cores:.2} cores");
+        reason += &format!("; the cluster's processes used {cores:.2} cores");
     }
     Some(Finding::new(RULE, Resource::Cpu, Severity::High, reason).impact(share).seen(
         facts,

@@ -61,7 +61,7 @@ const FLUSHES_LABEL: &str = "flushes to storage";
 /// A function that returns the plotted value of a sample.
 type SampleGetter = fn(&ResourceSample) -> Option<f64>;
 const SAMPLE_VIEWS: [(&str, &str, SampleGetter); 6] = [
-    ("cores busy with this process", "cores", |sample| sample.cpu_process),
+    ("cores busy with the cluster's processes", "cores", |sample| sample.cpu_process),
     (MACHINE_LABEL, "share", |sample| sample.cpu_machine),
     ("heap in use", "bytes", |sample| sample.heap_live_bytes.map(|bytes| bytes as f64)),
     ("resident memory", "bytes", |sample| sample.rss_bytes.map(|bytes| bytes as f64)),

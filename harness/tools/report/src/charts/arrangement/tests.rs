@@ -126,7 +126,7 @@ fn resources_are_shown_together_without_those_of_other_programs() {
     let panels = first_charts(&only("resources", |_| {}));
     let labels: Vec<_> = panels.iter().map(|chart| chart.y.label.as_str()).collect();
     assert!(
-        labels.contains(&"cores busy with this process") && labels.contains(&"resident memory"),
+        labels.contains(&"cores busy with the cluster's processes") && labels.contains(&"resident memory"),
         "{labels:?}"
     );
     assert!(!labels.contains(&"share of the machine's CPU"));
