@@ -76,11 +76,11 @@ fn throughput_summary(
 ) -> ThroughputSummary {
     let seconds: f64 = intervals.iter().map(|interval| interval.duration_s).sum();
     let succeeded: u64 = intervals.iter().map(|interval| interval.succeeded).sum();
-    let of_ramp = intervals.iter().map(|interval| (achieved_per_s(interval), interval.pace()));
-    let steps = of_ramp.chain(curve.iter().map(|point| (point.achieved_per_s, point.success)));
     let best = |least_success: f64| {
-        let succeeded = steps.clone().filter(|(_, success)| *success >= least_success);
-        succeeded.map(|(per_s, _)| per_s).max_by(f64::total_cmp)
+        let steps = intervals.iter().filter(|interval| interval.pace() >= least_success);
+        // A rate holds if most of its probes do, whatever the success of the others.
+        let points = curve.iter().filter(|point| point.held || point.success >= least_success);
+        steps.map(achieved_per_s).chain(points.map(|point| point.achieved_per_s)).max_by(f64::total_cmp)
     };
     ThroughputSummary {
         average_per_s: if seconds > 0.0 { succeeded as f64 / seconds } else { 0.0 },

@@ -106,6 +106,11 @@ impl Rung {
         median(&mut self.probes.iter().map(of).collect::<Vec<_>>()).unwrap_or(0.0)
     }
 
+    /// Returns the success of all probes together, which have equally many requests. Their median would hide failures.
+    pub(super) fn success(&self) -> f64 {
+        self.probes.iter().map(|probe| probe.success).sum::<f64>() / self.probes.len() as f64
+    }
+
     /// Returns the share of steal time in all probes together, because one probe spans too few of the kernel's ticks.
     pub(super) fn stolen_share(&self) -> f64 {
         let total_s: f64 = self.probes.iter().map(|probe| probe.sending_s + probe.draining_s).sum();

@@ -93,13 +93,13 @@ impl Ladder {
         }
     }
 
-    /// Returns a point for each rate, from the medians of its probes.
+    /// Returns a point for each rate, from the medians of its probes and the success of them all.
     pub(super) fn curve(&self) -> Vec<CurvePoint> {
         let criteria = self.criteria();
         let point = |(rung, held): (&Rung, bool)| CurvePoint {
             offered_per_s: rung.rate_per_s,
             achieved_per_s: rung.median(|probe| criteria.achieved_per_s(probe)),
-            success: rung.median(|probe| probe.success),
+            success: rung.success(),
             p50_ns: rung.median(|probe| probe.p50_ns) as u64,
             p99_ns: rung.median(|probe| probe.p99_ns) as u64,
             held,

@@ -74,10 +74,10 @@ impl Display for LiveRun {
         let settled = if self.settled { "settled" } else { "did not settle" };
         writeln!(
             f,
-            "{} {settled} (last third of the intervals); {} was met in {:.0} % of them",
+            "{} {settled} (last third of the intervals); {} was met in {} of them",
             self.tunable,
             self.target,
-            self.held * 100.0
+            consensus_bench_table::quantity::share(self.held)
         )
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt::{Display, Formatter, Result};
 
 use consensus_bench_run::LiveStep;
-use consensus_bench_table::quantity::{NOTHING, count, in_unit};
+use consensus_bench_table::quantity::{NOTHING, count, in_unit, share};
 use consensus_bench_table::{Table, distinct, wrapped};
 
 use super::Adaptation;
@@ -120,9 +120,9 @@ impl Adaptation {
                 .filter(|phase| phase.has_requests())
             {
                 Some(phase) if self.shows_adapted() => {
-                    format!("{}, met in {}", phase.value, percent(phase.held))
+                    format!("{}, met in {}", phase.value, share(phase.held))
                 }
-                Some(phase) => format!("met in {}", percent(phase.held)),
+                Some(phase) => format!("met in {}", share(phase.held)),
                 None => NOTHING.into(),
             };
             table.add_row(
