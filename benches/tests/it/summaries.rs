@@ -25,6 +25,19 @@ fn a_fault_has_its_outage_its_length_and_its_losses() {
     }
 }
 
+/// Each request costs the leader 250 µs, so the capacity is 4,000/s. No request waits as long as the time-out.
+#[test]
+fn every_rate_above_the_capacity_has_only_bounds() {
+    let scenario = "measure = { kind = 'exact', replicas = [3], clients = [1], commits = 1000, recovery = false, \
+                    rates_per_s = [2000, 3600, 4120, 6000], costs = { request_ns = 250000 } }";
+    let [said, _] = run(scenario, "raft-rs");
+    for (rate, bounds) in [(" 2.00k/s", 0), (" 3.60k/s", 0), (" 4.12k/s", 2), (" 6.00k/s", 2)] {
+        let line = said.lines().find(|line| line.contains(rate)).unwrap();
+        assert_eq!(line.matches('≥').count(), bounds, "{rate}: {said}");
+    }
+    assert!(said.contains("the backlog was still growing"), "{said}");
+}
+
 /// A commit waits for the leader's disk and for the flush before its own, but for no follower's disk.
 #[test]
 fn a_slow_disk_has_the_response_time_meanwhile() {

@@ -34,7 +34,8 @@ impl RateLimit {
         let value = |key: &Key| cell.metric(key).map_or(0.0, |metric| metric.value);
         let incoming = value(metric::BUSIEST_CARD_IN_SHARE);
         let outgoing = value(metric::BUSIEST_CARD_OUT_SHARE);
-        let is_served = |offered: f64| value(metric::THROUGHPUT_PER_S) >= SERVED_SHARE * offered;
+        let keeps_up = cell.metric(metric::BACKLOG_GROWTH_SHARE).is_none();
+        let is_served = |offered: f64| keeps_up && value(metric::THROUGHPUT_PER_S) >= SERVED_SHARE * offered;
         let in_order = [
             (RateLimit::CardOut, outgoing >= FULL_SHARE && outgoing >= incoming),
             (RateLimit::CardIn, incoming >= FULL_SHARE),

@@ -4,6 +4,7 @@
 //! The kind is derived from data that a row stores (cycles, samples, timeouts), so it also works for results of earlier
 //! versions.
 
+mod backlog;
 mod faults;
 mod gaps;
 mod ramps;
@@ -22,7 +23,7 @@ pub use gaps::CommitRates;
 
 use super::declared::{Form, Kind};
 use super::key::{Key, Part};
-use super::{Class, CurvePoint, KneeLimit, Knob, Metric};
+use super::{Class, CurvePoint, KneeLimit, Knob, Metric, PhaseResult};
 use crate::metric;
 use crate::results::ScenarioResult;
 use crate::scenario::{Clock, Work};
@@ -298,17 +299,24 @@ impl ScenarioResult {
         !self.disturbed.is_empty() && metric.class != Class::Cpu && metric.unit != "bytes" && !is_count
     }
 
-    /// Classifies a metric of a phase, a step or a probe, whose requests had this success.
-    pub fn number_with_success(&self, metric: &Metric, success: Option<f64>) -> Number {
+    /// Returns the [headline](Self::headline) number of one of the row's phases.
+    pub fn number_in_phase(&self, phase: &PhaseResult, key: &Key) -> Option<Number> {
+        let success = phase.headline(metric::SUCCESS_RATIO).map(|success| success.value);
+        Some(self.number_in_step(phase.headline(key)?, success, backlog::grew_during(&phase.intervals)))
+    }
+
+    /// Classifies a metric of a phase, a step or a probe, given the success of its requests and whether its backlog grew.
+    pub fn number_in_step(&self, metric: &Metric, success: Option<f64>, backlog_grew: bool) -> Number {
         let success = success.map(|success| Metric::measured(metric::SUCCESS_RATIO, success, None, 1));
-        self.classify(metric, &|key| {
-            if key == metric::SUCCESS_RATIO { success.as_ref() } else { self.metric(key) }
-        })
+        let find = |key: &Key| if key == metric::SUCCESS_RATIO { success.as_ref() } else { self.metric(key) };
+        self.classify(metric, &find, backlog_grew)
     }
 
     /// Classifies a metric of this result.
     pub fn number_of(&self, metric: &Metric) -> Number {
-        self.classify(metric, &|key| self.metric(key))
+        let is_response = metric.key.quantity().kind == Kind::Response;
+        let backlog_grew = is_response && backlog::grew_during(self.measured_intervals());
+        self.classify(metric, &|key| self.metric(key), backlog_grew)
     }
 
     /// Returns a function that works like [`number_of`](ScenarioResult::number_of), but does not search the row's
@@ -316,10 +324,16 @@ impl ScenarioResult {
     #[doc(hidden)]
     pub fn classifier(&self) -> impl Fn(&Metric) -> Number {
         let by_key: BTreeMap<_, _> = self.metrics.iter().map(|metric| (&metric.key, metric)).collect();
-        move |metric| self.classify(metric, &|key| by_key.get(key).copied())
+        let backlog_grew = backlog::grew_during(self.measured_intervals());
+        move |metric| self.classify(metric, &|key| by_key.get(key).copied(), backlog_grew)
     }
 
-    fn classify<'a>(&self, metric: &Metric, find: &dyn Fn(&Key) -> Option<&'a Metric>) -> Number {
+    fn classify<'a>(
+        &self,
+        metric: &Metric,
+        find: &dyn Fn(&Key) -> Option<&'a Metric>,
+        backlog_grew: bool,
+    ) -> Number {
         let key = &metric.key;
         let of_fault = match key.part() {
             Part::Episode(name) => self.faults.iter().find(|fault| fault.fault == *name),
@@ -363,6 +377,9 @@ impl ScenarioResult {
             number = number.into_bound(NumberKind::AtLeast, timeout_ns, unanswered::UNANSWERED);
         }
         number = number.with_success(find);
+        if backlog_grew && key.quantity().kind == Kind::Response {
+            number = number.behind_backlog();
+        }
         if let Some(load) = self.scenario.work.event_load().filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;
             if key.is(metric::RESPONSE_NS_P99_BEFORE) && samples / 100.0 < FEWEST_BEYOND {

@@ -65,3 +65,13 @@ pub struct CurvePoint {
     /// Whether its probes were the longer ones that confirm the knee.
     pub confirming: bool,
 }
+
+impl CurvePoint {
+    /// A cluster keeps pace if it commits this share of the offered rate.
+    pub const MIN_PACE_SHARE: f64 = 0.98;
+
+    /// Returns whether the cluster answered its requests more slowly than they came.
+    pub fn backlog_grew(&self) -> bool {
+        !self.held && self.achieved_per_s < Self::MIN_PACE_SHARE * self.success * self.offered_per_s
+    }
+}

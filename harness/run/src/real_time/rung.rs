@@ -1,10 +1,9 @@
 //! The repeated probes of one rate, and the rules for judging them.
 
+use consensus_bench_data::results::CurvePoint;
 use consensus_bench_data::scenario::Target;
 use consensus_bench_stats::median;
 
-/// A cluster keeps pace if it commits this share of the offered rate.
-const MIN_PACE_SHARE: f64 = 0.98;
 /// The minimum success ratio for estimating the capacity from a probe. Below it, too much of the cluster's work is
 /// missing from the count of commits.
 pub(super) const MIN_SUCCESS_FOR_CAPACITY: f64 = 0.99;
@@ -49,13 +48,13 @@ impl ProbeCriteria {
 
     /// Returns whether the work took longer than the schedule, which means that the backlog was growing.
     pub(super) fn is_saturated(&self, probe: &Probe) -> bool {
-        probe.planned_s < MIN_PACE_SHARE * (probe.planned_s + self.overtime_s(probe))
+        probe.planned_s < CurvePoint::MIN_PACE_SHARE * (probe.planned_s + self.overtime_s(probe))
     }
 
     /// Returns the lowest capacity, as a share of the offered rate, at which a probe of this length does not count as
     /// saturated.
     pub(super) fn min_capacity_share(&self, planned_s: f64) -> f64 {
-        1.0 / (1.0 / MIN_PACE_SHARE + self.unloaded_s / planned_s)
+        1.0 / (1.0 / CurvePoint::MIN_PACE_SHARE + self.unloaded_s / planned_s)
     }
 
     /// Returns the commits per second. A saturated probe is measured until its last commit, so that neither a backlog

@@ -232,9 +232,7 @@ fn phases(named: &NamedRows) -> Grid {
     let case = |row, phase: &PhaseResult| {
         let plain = |key: &Key| phase.metrics.iter().find(|metric| metric.key == key);
         let success = plain(metric::SUCCESS_RATIO).map(|success| success.value);
-        let time = |key: &Key| {
-            Some(Shown::from(ScenarioResult::number_with_success(row, phase.headline(key)?, success)))
-        };
+        let time = |key: &Key| ScenarioResult::number_in_phase(row, phase, key).map(Shown::from);
         let cells = vec![
             named.is_detailed().then(|| Shown::in_unit(phase.duration_s * 1e9, "ns")),
             offered_rates(&phase.intervals).map(Shown::text),

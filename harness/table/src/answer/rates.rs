@@ -1,7 +1,7 @@
 //! The answers of a rising load and of the search for the highest rate: four rates, and every step that led to them.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{CurvePoint, Interval, Metric, Number, ScenarioResult};
+use consensus_bench_data::results::{CurvePoint, Interval, Metric, Number, SERVED_SHARE, ScenarioResult};
 use consensus_bench_data::summary::cpu_at;
 use consensus_bench_run::measure::meets_target;
 
@@ -180,7 +180,7 @@ fn search_cases<'a>(row: &'a ScenarioResult, named: &NamedRows) -> Vec<Case<'a>>
         (
             point.offered_per_s,
             if point.confirming { "long probe" } else { "probe" },
-            probe_case(row, point, cpu_ns),
+            probe_case(row, point, point.backlog_grew(), cpu_ns),
         )
     });
     let mut cases: Vec<_> = of_ramp.chain(of_search).collect();
@@ -200,15 +200,20 @@ fn ramp_case<'a>(row: &'a ScenarioResult, step: &Interval) -> Case<'a> {
         generator_kept_up: step.was_sent(),
         confirming: false,
     };
-    probe_case(row, &point, None)
+    // The number of a step's requests is random, so only a clear shortfall shows a backlog.
+    let backlog_grew = !point.held && step.pace() < SERVED_SHARE * point.success;
+    probe_case(row, &point, backlog_grew, None)
 }
 
-fn probe_case<'a>(row: &'a ScenarioResult, point: &CurvePoint, cpu_ns: Option<f64>) -> Case<'a> {
+fn probe_case<'a>(
+    row: &'a ScenarioResult,
+    point: &CurvePoint,
+    backlog_grew: bool,
+    cpu_ns: Option<f64>,
+) -> Case<'a> {
     let time = |key: &Key, ns: u64| {
-        Some(Shown::from(
-            row.number_with_success(&Metric::measured(key, ns as f64, None, 1), Some(point.success)),
-        ))
-        .filter(|_| ns > 0)
+        let metric = Metric::measured(key, ns as f64, None, 1);
+        Some(Shown::from(row.number_in_step(&metric, Some(point.success), backlog_grew))).filter(|_| ns > 0)
     };
     let verdict = match point {
         CurvePoint { generator_kept_up: false, .. } => "not sent",

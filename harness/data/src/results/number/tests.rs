@@ -251,6 +251,22 @@ fn ramp_that_ends_before_saturation_gives_bounds() {
 }
 
 #[test]
+fn response_times_behind_a_growing_backlog_are_bounds() {
+    let p50 = |medians_ms: [u64; 4]| {
+        let mut row = row();
+        let measured = row.scenario.measured_kind();
+        let phase = row.phases.iter_mut().find(|phase| Some(phase.phase) == measured).unwrap();
+        let usual = phase.intervals[0];
+        let interval = |ms| crate::results::Interval { duration_s: 1.0, p50_ns: ms * MS, ..usual };
+        phase.intervals = medians_ms.map(interval).into();
+        row.number(metric::RESPONSE_NS_P50).unwrap().kind
+    };
+    assert_eq!(p50([50, 150, 250, 350]), NumberKind::AtLeast);
+    assert_eq!(p50([50, 350, 340, 350]), NumberKind::Measured);
+    assert_eq!(p50([50, 55, 60, 65]), NumberKind::Measured);
+}
+
+#[test]
 fn bounds_that_differ_by_a_factor_of_two_replace_the_value() {
     let p99 = |bounds| Number::of(&Metric::measured(metric::RESPONSE_NS_P99, 137e6, Some(bounds), 2_000));
     assert_eq!(p99((100e6, 199e6)).short_text(), "137 ms");

@@ -40,7 +40,8 @@ impl Number {
         Some(format!("{} success", quantity::share(success)))
     }
 
-    /// Qualifies a time by the success of its requests, which `find` looks up among the metrics beside it.
+    /// Qualifies a time by the success of its requests and by the backlog of its cell, which `find` looks up among the
+    /// metrics beside it.
     pub(super) fn with_success<'a>(mut self, find: impl Fn(&Key) -> Option<&'a Metric>) -> Number {
         let key = &self.metric.key;
         let is_among = |keys: &[&Key]| keys.iter().any(|one| key.has_quantity_of(one));
@@ -50,7 +51,11 @@ impl Number {
             return self;
         }
         let part = if matches!(key.part(), Part::Host(_)) { Part::Whole } else { key.part().clone() };
+        let has_backlog = is_of_cell && find(&metric::BACKLOG_GROWTH_SHARE.at(part.clone())).is_some();
         self.success = find(&metric::SUCCESS_RATIO.at(part)).map(|success| success.value);
+        if has_backlog {
+            return self.behind_backlog();
+        }
         let Some(success) = self.success.filter(|&success| success < 1.0 && self.kind.is_value()) else {
             return self;
         };

@@ -144,7 +144,8 @@ fn single_stalls_change_nothing() {
 #[test]
 fn the_success_of_a_rate_covers_all_its_probes() {
     let step = PlannedProbe { rate_per_s: 100.0, duration_s: 1.0, begins_round: false };
-    let probes = [1.0, 0.25, 1.0].map(|success| Probe { success, ..Queue::with_capacity(1e4).probe(step, 1) });
+    let probes =
+        [1.0, 0.25, 1.0].map(|success| Probe { success, ..Queue::with_capacity(1e4).probe(step, 1) });
     let rungs = vec![Rung { rate_per_s: step.rate_per_s, confirming: false, probes: probes.into() }];
     let curve = Ladder { rungs, ..Ladder::new(QUICK, Target::default(), 1) }.curve();
     assert_eq!(curve[0].success, 0.75);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{ExactCell, Number, ScenarioResult};
+use consensus_bench_data::results::{ExactCell, ScenarioResult};
 use consensus_bench_table::distinct;
 use consensus_bench_table::quantity::counted;
 
@@ -61,7 +61,7 @@ fn view_of(rows: &Rows, all: &[Cells], key: &Key, label: &str) -> Option<View> {
     let first = cells().next().filter(|_| topologies.len() > 1)?;
     let point = |cell: &&ExactCell| {
         let line = topologies.iter().position(|name| *name == cell.topology)?;
-        let number = Number::of(cell.metric(key)?);
+        let number = cell.number(key)?;
         Some(ChartPoint::of_number(number.metric.value, line as f64, &number))
     };
     let series = all.iter().map(|(row, cells)| {
