@@ -23,7 +23,7 @@ pub use gaps::CommitRates;
 
 use super::declared::{Form, Kind};
 use super::key::{Key, Part};
-use super::{Class, CurvePoint, KneeLimit, Knob, Metric, PhaseResult};
+use super::{Class, KneeLimit, Knob, MIN_PACE_SHARE, Metric, PhaseResult};
 use crate::metric;
 use crate::results::ScenarioResult;
 use crate::scenario::{Clock, Work};
@@ -403,7 +403,8 @@ impl ScenarioResult {
         let knee = self.throughput.as_ref().map(|throughput| throughput.knee);
         let success = || self.metric(metric::SUCCESS_RATIO).map_or(0.0, |success| success.value);
         let key = &metric.key;
-        let is_rate = [metric::THROUGHPUT_PER_S, metric::MAXIMUM_PER_S, metric::OPTIMAL_PER_S].contains(&key);
+        let is_highest_rate = [metric::MAXIMUM_PER_S, metric::OPTIMAL_PER_S].contains(&key);
+        let is_rate = is_highest_rate || key == metric::THROUGHPUT_PER_S;
         let reason = match knee {
             Some(knee) if key == metric::SUSTAINABLE_PER_S => match knee.limit {
                 KneeLimit::Generator => "the generator could not send faster",
@@ -424,21 +425,23 @@ impl ScenarioResult {
             {
                 "memory was still growing at the end of the long-life run"
             }
-            _ if self.saturated_below(metric) => return number,
+            Some(_) if is_highest_rate && self.was_saturated_above(metric.value) => return number,
+            Some(_) if is_highest_rate => "no offered rate saturated the cluster",
             _ if is_rate && self.kept_up(success()) => "the cluster committed the entire offered load",
             _ => return number,
         };
         number.into_bound(NumberKind::AtLeast, metric.value, reason)
     }
 
-    /// Returns whether a metric is the highest rate of a search that overloaded the cluster, and so is no mere bound.
-    fn saturated_below(&self, metric: &Metric) -> bool {
+    /// Returns whether the cluster fell behind an offered rate above `rate_per_s`, which is then no mere bound. A missed
+    /// latency target does not show that.
+    fn was_saturated_above(&self, rate_per_s: f64) -> bool {
         let curve = self.throughput.as_ref().map_or(&[][..], |found| &found.curve);
-        let overloaded = |point: &CurvePoint| !point.held && point.generator_kept_up;
+        let mut above = curve.iter().filter(|point| point.offered_per_s >= rate_per_s);
         // In older results these rates cover only the ramp, which may have ended below the rates of the search.
-        [metric::MAXIMUM_PER_S, metric::OPTIMAL_PER_S].contains(&&metric.key)
-            && curve.iter().any(overloaded)
-            && curve.iter().all(|point| !point.held || point.achieved_per_s <= metric.value)
+        let covers_curve = curve.iter().all(|point| !point.held || point.achieved_per_s <= rate_per_s);
+        covers_curve && above.any(|point| point.falls_behind(MIN_PACE_SHARE, curve))
+            || self.fell_behind_above(rate_per_s)
     }
 
     /// Returns whether the measured phases of an open loop ended without a backlog or failures.

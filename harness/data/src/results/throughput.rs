@@ -74,4 +74,11 @@ impl CurvePoint {
     pub fn backlog_grew(&self) -> bool {
         !self.held && self.achieved_per_s < Self::MIN_PACE_SHARE * self.success * self.offered_per_s
     }
+
+    /// Returns whether the cluster committed less than `share` of this point's load, which shows its capacity. Requests that
+    /// fail at every rate of the `curve` are no sign of that.
+    pub fn falls_behind(&self, share: f64, curve: &[CurvePoint]) -> bool {
+        let usual_success = curve.iter().map(|point| point.success).fold(0.0, f64::max);
+        !self.held && self.generator_kept_up && self.achieved_per_s < share * usual_success * self.offered_per_s
+    }
 }

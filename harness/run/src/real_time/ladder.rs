@@ -11,6 +11,9 @@
 //! Short probes only propose a rate. It counts as sustained once a fresh cluster has held it throughout an *endurance
 //! run*, which is long enough to include compactions, pauses and slow periods of the machine. After a failed endurance
 //! run, a lower rate is tried.
+//!
+//! A tight latency target ends all this far below the capacity. The rate is then doubled further, until the cluster falls
+//! behind and so shows its maximum.
 
 mod curve;
 #[cfg(test)]
@@ -18,6 +21,7 @@ mod tests;
 
 use std::collections::VecDeque;
 
+use consensus_bench_data::results::SERVED_SHARE;
 use consensus_bench_data::scenario::{KneeSearch, Phase, Target};
 use consensus_bench_stats::order;
 
@@ -101,6 +105,8 @@ pub(super) struct Ladder {
     added_rungs: usize,
     /// The endurance runs by descending rate, each with one probe.
     endurance_runs: Vec<Rung>,
+    /// The rates that look for the maximum after the search, in ascending order and each with one probe.
+    saturating_rungs: Vec<Rung>,
     steps: VecDeque<PlannedProbe>,
     /// The time of a fixed computation before each probe.
     pub(super) computations_ns: Vec<f64>,
@@ -117,6 +123,7 @@ impl Ladder {
             rungs,
             added_rungs: 0,
             endurance_runs,
+            saturating_rungs: Vec::new(),
             steps,
             computations_ns: Vec::new(),
         };
@@ -131,12 +138,27 @@ impl Ladder {
 
     /// Returns whether the next probe is an endurance run.
     pub(super) fn is_enduring(&self) -> bool {
-        !self.endurance_runs.is_empty()
+        !self.endurance_runs.is_empty() && self.saturating_rungs.is_empty()
+    }
+
+    /// Returns whether the search for the sustainable rate is over.
+    fn has_searched(&self) -> bool {
+        self.steps.is_empty() || !self.saturating_rungs.is_empty()
     }
 
     /// Records the result of the [next](Ladder::next) probe.
     pub(super) fn record(&mut self, probe: Probe) {
         let Some(step) = self.steps.pop_front() else { return };
+        match self.saturating_rungs.last_mut() {
+            Some(rung) => rung.probes.push(probe),
+            None => self.continue_search(step, probe),
+        }
+        if self.steps.is_empty() {
+            self.add_saturating_rung();
+        }
+    }
+
+    fn continue_search(&mut self, step: PlannedProbe, probe: Probe) {
         if let Some(run) = self.endurance_runs.last_mut() {
             run.probes.push(probe);
             return self.add_endurance_run();
@@ -162,8 +184,28 @@ impl Ladder {
     }
 
     pub(super) fn probes_so_far(&self) -> u64 {
-        let all = [&self.estimate_rungs, &self.rungs, &self.endurance_runs].into_iter().flatten();
-        all.map(|rung| rung.probes.len() as u64).sum()
+        self.all_rungs().map(|rung| rung.probes.len() as u64).sum()
+    }
+
+    fn all_rungs(&self) -> impl Iterator<Item = &Rung> {
+        [&self.estimate_rungs, &self.rungs, &self.endurance_runs, &self.saturating_rungs].into_iter().flatten()
+    }
+
+    /// Plans a probe at twice the highest rate so far, unless the cluster or the generator has reached its limit.
+    fn add_saturating_rung(&mut self) {
+        let curve = self.curve();
+        let Some(top) = curve.last() else { return };
+        let has_limit = top.falls_behind(SERVED_SHARE, &curve) || !top.generator_kept_up || top.success == 0.0;
+        if has_limit || top.offered_per_s >= self.limits.highest_per_s {
+            return;
+        }
+
+        let probed_per_s = self.all_rungs().map(|rung| rung.rate_per_s).fold(0.0, f64::max);
+        let rate_per_s = self.round_rate(2.0 * probed_per_s);
+        if self.saturating_rungs.last().is_none_or(|last| last.rate_per_s < rate_per_s) {
+            self.saturating_rungs.push(Rung { rate_per_s, confirming: false, probes: Vec::new() });
+            self.steps.push_back(PlannedProbe { rate_per_s, duration_s: self.limits.probe_s, begins_round: true });
+        }
     }
 
     /// Scenarios the next endurance run, unless one has passed, all have failed, or the probes propose no rate.

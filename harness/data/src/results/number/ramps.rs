@@ -55,14 +55,16 @@ impl ScenarioResult {
         let most =
             Number::of(&Metric::measured(metric::MAXIMUM_PER_S, rates.max_by(f64::total_cmp)?, None, 1));
         // A step that fell behind a lower rate was only held up, because the cluster committed more afterwards.
-        let fell_behind = |one: &Interval| {
-            one.offered_per_s >= most.metric.value
-                && (one.succeeded as f64) < self.scenario.target.success * one.sent as f64
-        };
-        Some(match intervals.clone().any(fell_behind) {
+        Some(match self.fell_behind_above(most.metric.value) {
             true => most,
             false => into_lower_bound(most, limit_reason(intervals)),
         })
+    }
+
+    /// Returns whether the cluster fell behind in a measured interval that offered at least this rate.
+    pub(super) fn fell_behind_above(&self, rate_per_s: f64) -> bool {
+        let mut above = self.measured_intervals().filter(|one| one.offered_per_s >= rate_per_s);
+        above.any(|one| (one.succeeded as f64) < self.scenario.target.success * one.sent as f64)
     }
 
     /// Returns whether a measured phase is a ramp whose whole load was sent and committed, so that it found no limit.

@@ -251,6 +251,43 @@ fn ramp_that_ends_before_saturation_gives_bounds() {
 }
 
 #[test]
+fn a_maximum_is_a_bound_unless_a_higher_rate_saturated_the_cluster() {
+    use crate::results::{CurvePoint, Knee, ThroughputSummary};
+    // The probe at 100/s missed the latency target.
+    let maximum = |achieved_per_s: f64, success: f64| {
+        let point = CurvePoint {
+            offered_per_s: 100.0,
+            achieved_per_s,
+            success,
+            p50_ns: 60 * MS,
+            p99_ns: 61 * MS,
+            held: false,
+            generator_kept_up: true,
+            confirming: false,
+        };
+        let knee = Knee {
+            target_p99_ms: 20.0,
+            target_success: 0.95,
+            sustainable_per_s: None,
+            broke_at_per_s: Some(100.0),
+            limit: KneeLimit::Target,
+        };
+        let throughput = ThroughputSummary {
+            average_per_s: 0.0,
+            maximum_per_s: achieved_per_s,
+            optimal_per_s: None,
+            knee,
+            curve: vec![point],
+        };
+        let row = ScenarioResult { throughput: Some(throughput), phases: Vec::new(), ..row() };
+        row.number_of(&Metric::measured(metric::MAXIMUM_PER_S, achieved_per_s, None, 1)).value_text()
+    };
+    assert_eq!(maximum(100.0, 1.0), "≥ 100/s");
+    assert_eq!(maximum(70.0, 0.7), "≥ 70.0/s", "these requests fail at any rate");
+    assert_eq!(maximum(70.0, 1.0), "70.0/s");
+}
+
+#[test]
 fn response_times_behind_a_growing_backlog_are_bounds() {
     let p50 = |medians_ms: [u64; 4]| {
         let mut row = row();

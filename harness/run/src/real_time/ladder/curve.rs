@@ -25,7 +25,7 @@ impl Ladder {
         let cpu = |(rung, _): (&Rung, bool)| {
             Some(cpu_of_rung(rung.rate_per_s, rung.cpu_ns_per_commit()?, rung.probes.len()))
         };
-        result.metrics.extend(self.judged_rates().into_iter().filter_map(cpu));
+        result.metrics.extend(self.rates_of_curve().into_iter().filter_map(cpu));
         result.metrics.extend(self.young_rate());
         result.metrics.extend(self.fixed_computation());
         result.disturbed.extend(self.disturbance());
@@ -61,12 +61,20 @@ impl Ladder {
         all
     }
 
+    /// Returns the judged rates, and those that looked for the maximum. One short probe proves no rate, so one that
+    /// happened to pass above the knee is left out.
+    fn rates_of_curve(&self) -> Vec<(&Rung, bool)> {
+        let criteria = self.criteria();
+        let missed = self.saturating_rungs.iter().filter(|rung| rung.mostly(|probe| !criteria.passes(probe)));
+        self.judged_rates().into_iter().chain(missed.map(|rung| (rung, false))).collect()
+    }
+
     /// Returns the rates above the sustained one that did not hold, in ascending order. A stopped search has none.
     fn failed_rates(&self) -> Vec<&Rung> {
         let sustained = self.passed_endurance_run().map_or(0.0, |run| run.rate_per_s);
         let failed =
             self.judged_rates().into_iter().filter(|(rung, held)| !held && rung.rate_per_s > sustained);
-        failed.map(|(rung, _)| rung).filter(|_| self.steps.is_empty()).collect()
+        failed.map(|(rung, _)| rung).filter(|_| self.has_searched()).collect()
     }
 
     pub(super) fn knee(&self) -> Knee {
@@ -106,7 +114,7 @@ impl Ladder {
             generator_kept_up: !rung.mostly(|probe| criteria.is_generator_bound(probe)),
             confirming: rung.confirming,
         };
-        self.judged_rates().into_iter().map(point).collect()
+        self.rates_of_curve().into_iter().map(point).collect()
     }
 
     /// Returns the rung with the most commits per second among those that kept the replicas busy.
@@ -117,7 +125,7 @@ impl Ladder {
             rung.mostly(|probe| criteria.is_saturated(probe) && !criteria.is_generator_bound(probe))
                 || rung.cpu_ns_per_commit().is_some_and(|cpu_ns| cpu_ns * achieved(rung) >= BUSY_CORES * 1e9)
         };
-        self.rungs.iter().filter(is_busy).max_by(|a, b| achieved(a).total_cmp(&achieved(b)))
+        self.rungs.iter().chain(&self.saturating_rungs).filter(is_busy).max_by(|a, b| achieved(a).total_cmp(&achieved(b)))
     }
 
     pub(super) fn saturated_cpu(&self) -> Option<Metric> {

@@ -132,6 +132,14 @@ fn a_tight_target_ends_the_ladder_below_the_capacity() {
 }
 
 #[test]
+fn the_maximum_is_found_although_the_target_is_missed_early() {
+    let far = Queue { delay_s: 0.2, ..Queue::with_capacity(20_000.0) };
+    let ladder = climb_with_queue(KneeSearch { start_per_s: 100.0, ..QUICK }, far, 1);
+    let maximum = ladder.curve().iter().map(|point| point.achieved_per_s).fold(0.0, f64::max);
+    assert!((19_000.0..=20_200.0).contains(&maximum), "{:?}", ladder.curve());
+}
+
+#[test]
 fn single_stalls_change_nothing() {
     let queue = Queue::with_capacity(10_000.0);
     let ladder = climb(QUICK, Target::default(), 1, |step, number| match number % 7 {
