@@ -1,6 +1,6 @@
 //! The section with results imported from other tools.
 
-use consensus_bench_exchange::import::{HEADS, beside, cells, safety};
+use consensus_bench_exchange::import::{HEADS, beside, cells, legend, safety};
 use consensus_bench_table::Table;
 use maud::{Markup, html};
 
@@ -20,6 +20,7 @@ pub(crate) fn section(material: &Material) -> Option<Markup> {
             h3 { (one.name) " (" (one.tool) ")" }
             @if !one.is_unsafe() {
                 (Table::new(&HEADS).with_rows(cells(one)).scrolling(format!("Imported: {}", one.name)).html())
+                @if let Some(legend) = legend(one) { p.muted { (legend) } }
             }
             p.muted { (safety(one)) }
         }

@@ -184,6 +184,7 @@ impl Report {
             per_s,
             success: succeeded.filter(|done| done + failed > 0.0).map(|done| done / (done + failed)),
             ns: self.ns,
+            answered: None,
         })
     }
 }

@@ -134,6 +134,7 @@ fn parse_totals(name: &str, values: &str) -> Option<Totals> {
         per_s: Some(value("OPS")?),
         success: None,
         ns: ns.collect(),
+        answered: None,
     };
     let seconds = values.split(',').next()?.trim().parse().ok()?;
     Some(Totals { row, count: value("Count")?, seconds, longest_us: value("Max(us)") })

@@ -105,6 +105,7 @@ fn rows(tags: Tags, ns_per_unit: f64) -> ToolRun {
             per_s: (length > Duration::ZERO).then(|| histogram.len() as f64 / length.as_secs_f64()),
             success: None,
             ns: percentiles(&histogram, ns_per_unit),
+            answered: None,
         }
     };
     tags.into_iter().map(row).collect::<Vec<_>>().into()

@@ -289,6 +289,9 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
         check_completion(operation, entry, values)?;
         operation.key = operation.key.or(key);
         operation.is_final |= is_final;
+        if !has_answers_only {
+            operation.ns = at_ns.zip(began_ns).map(|(ended, began)| ended.saturating_sub(began));
+        }
         operation.outcome = match kind {
             EntryType::Ok => OperationOutcome::Done(value),
             EntryType::Fail => OperationOutcome::Refused,
@@ -296,7 +299,6 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
         };
         if !has_answers_only {
             operation.ended = Some(position);
-            operation.ns = at_ns.zip(began_ns).map(|(ended, began)| ended.saturating_sub(began));
         }
     }
     Ok(operations)
@@ -345,21 +347,37 @@ fn missing_invocation_error(entries: &[HistoryEntry], answer: &HistoryEntry, nam
 fn rows(operations: &[Operation], length_s: Option<f64>, values: &Values) -> Vec<ImportedRow> {
     let mut kinds: HashMap<ValueId, Vec<&Operation>> = HashMap::new();
     operations.iter().for_each(|operation| kinds.entry(operation.what).or_default().push(operation));
-    let row = |(what, operations): (ValueId, Vec<&Operation>)| {
-        let done: Vec<&&Operation> = operations.iter().filter(|operation| operation.is_done()).collect();
-        let mut times = empty_histogram();
-        done.iter()
-            .filter_map(|operation| operation.ns)
-            .for_each(|ns| times.record(ns as u64).unwrap_or_default());
-        ImportedRow {
-            requests: values.format(what),
-            with_waiting: Some(false),
-            per_s: length_s.map(|length_s| done.len() as f64 / length_s),
-            success: Some(done.len() as f64 / operations.len() as f64),
-            ns: percentiles(&times, 1.0),
-        }
-    };
-    let mut rows: Vec<ImportedRow> = kinds.into_iter().map(row).collect();
+    let mut rows: Vec<ImportedRow> =
+        kinds.into_iter().map(|(what, operations)| row(values.format(what), &operations, length_s)).collect();
     rows.sort_by(|a, b| a.requests.cmp(&b.requests));
     rows
+}
+
+/// Returns the row of one kind of operation. A refusal, such as a failed comparison, is an answer but has no part in the
+/// times. An operation without an answer counts as slower than every answer, or with its wait if that was longer.
+fn row(requests: String, operations: &[&Operation], length_s: Option<f64>) -> ImportedRow {
+    let done: Vec<&Operation> = operations.iter().copied().filter(|operation| operation.is_done()).collect();
+    let mut times = empty_histogram();
+    for ns in done.iter().filter_map(|operation| operation.ns) {
+        times.record(ns as u64).unwrap_or_default();
+    }
+
+    let slowest_ns = done.iter().filter_map(|operation| operation.ns).max();
+    let mut unanswered = 0;
+    for operation in operations.iter().filter(|one| matches!(one.outcome, OperationOutcome::Unknown)) {
+        unanswered += 1;
+        if let Some(ns) = operation.ns.max(slowest_ns) {
+            times.record(ns as u64).unwrap_or_default();
+        }
+    }
+
+    let timed = done.len() + unanswered;
+    ImportedRow {
+        requests,
+        with_waiting: Some(false),
+        per_s: length_s.map(|length_s| done.len() as f64 / length_s),
+        success: Some(done.len() as f64 / operations.len() as f64),
+        ns: percentiles(&times, 1.0),
+        answered: if timed > 0 { Some(done.len() as f64 / timed as f64) } else { None },
+    }
 }

@@ -39,7 +39,7 @@ pub(crate) use beside::{put_beside, put_files_beside};
 pub(crate) use file::file_of;
 pub(crate) use finding::{ViolationReport, findings_page};
 pub(crate) use text::imported_table;
-pub use text::{HEADS, cells, safety};
+pub use text::{HEADS, cells, legend, safety};
 pub use verdict::HistoryVerdict;
 
 /// The results imported from one file.
@@ -70,6 +70,10 @@ pub struct ImportedRow {
     pub success: Option<f64>,
     /// Pairs of a percentile (such as 50, 99 or 99.9) and its time in nanoseconds. Percentile 100 is the maximum.
     pub ns: Vec<(f64, f64)>,
+    /// The share of the timed requests that got an answer, if `ns` counts the others as the slowest. Otherwise `ns` covers
+    /// only the requests that succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answered: Option<f64>,
 }
 
 impl Imported {
@@ -87,7 +91,20 @@ impl Imported {
 /// The percentiles that are imported if a tool reports them.
 const PERCENTILES: [f64; 5] = [50.0, 95.0, 99.0, 99.9, 100.0];
 
+/// Requests that a tool has left out of its times are negligible up to this share of those beyond a percentile.
+const NEGLIGIBLE_SHARE: f64 = 0.1;
+
 impl ImportedRow {
+    /// Returns whether a percentile is only a lower bound, because requests without an answer would have raised it.
+    fn is_bound(&self, percent: f64) -> bool {
+        match (self.answered, self.success) {
+            (Some(answered), _) => 100.0 * answered < percent,
+            // A row without any success has the times of the failures themselves.
+            (None, Some(success)) => success > 0.0 && 1.0 - success > NEGLIGIBLE_SHARE * (1.0 - percent / 100.0),
+            (None, None) => false,
+        }
+    }
+
     /// Returns whether all numbers are finite, so that the row can be written as JSON and read back.
     fn is_finite(&self) -> bool {
         let times = self.ns.iter().map(|(_, ns)| *ns);

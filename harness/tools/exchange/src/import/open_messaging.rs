@@ -56,6 +56,7 @@ fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Op
             .filter(|(sent, failed)| sent + failed > 0.0)
             .map(|(sent, failed)| sent / (sent + failed)),
         ns,
+        answered: None,
     })
 }
 

@@ -23,7 +23,7 @@ pub(super) struct Operation {
     pub(super) began: usize,
     /// The index of the completion, or `None` if it is missing or leaves the outcome unknown.
     pub(super) ended: Option<usize>,
-    /// The duration in nanoseconds, if the history has times.
+    /// The time until its completion in nanoseconds, whatever the outcome, if the history has times.
     pub(super) ns: Option<i64>,
 }
 

@@ -29,7 +29,8 @@ pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
     let row = |row: &super::ImportedRow| {
         let time = |percent: f64| {
             let found = row.ns.iter().find(|(known, _)| *known == percent);
-            or_nothing(found.map(|(_, ns)| in_unit(*ns, "ns")))
+            let mark = if row.is_bound(percent) { "≥ " } else { "" };
+            or_nothing(found.map(|(_, ns)| format!("{mark}{}", in_unit(*ns, "ns"))))
         };
         let mut cells = vec![
             printable(&row.requests),
@@ -45,6 +46,12 @@ pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
         cells
     };
     imported.rows.iter().map(row).collect()
+}
+
+/// Returns the sentence that explains the bounds among the cells, if there are any.
+pub fn legend(imported: &Imported) -> Option<&'static str> {
+    let has_bound = imported.rows.iter().any(|row| row.ns.iter().any(|&(percent, _)| row.is_bound(percent)));
+    has_bound.then_some("≥ marks a lower bound: requests failed or got no answer, so their times are unknown.")
 }
 
 /// Returns a sentence with the result of the safety check.
@@ -84,5 +91,6 @@ pub(crate) fn imported_table(imported: &Imported) -> String {
         return heading + &safety;
     }
     let table = Table::new(&HEADS).with_rows(cells(imported));
-    format!("{heading}{}\n{safety}", table.terminal())
+    let legend = legend(imported).map(|legend| format!("{legend}\n")).unwrap_or_default();
+    format!("{heading}{}\n{legend}{safety}", table.terminal())
 }

@@ -28,6 +28,36 @@ const YCSB: &str = "Command line: -t\n[OVERALL], RunTime(ms), 2000\n[OVERALL], T
     [CLEANUP], Operations, 1\n[Intended-READ], 99thPercentileLatency(us), 665087\n";
 
 #[test]
+fn percentiles_that_omit_failed_requests_are_bounds() {
+    let imported = import_text(YCSB).unwrap();
+    let read = cells(&imported).into_iter().find(|cells| cells[0] == "READ").unwrap();
+    assert_eq!(read[4..8], ["≥ 200 µs", "≥ 295 µs", "-", "≥ 9.00 ms"]);
+    assert!(imported_table(&imported).contains("≥ marks a lower bound"));
+
+    let without_failures = import_text(&YCSB.replace("594", "600")).unwrap();
+    assert!(!imported_table(&without_failures).contains('≥'));
+}
+
+/// Returns the percentiles of 100 sequential writes. Every tenth ends with `kind` after 5 s, and the others succeed in 1 ms.
+fn percentiles_of_writes(kind: &str) -> Vec<String> {
+    let mut history = String::new();
+    for write in 0..100u64 {
+        let began_ns = write * 10_000_000_000;
+        let (kind, took_ns) = if write % 10 == 9 { (kind, 5_000_000_000) } else { ("ok", 1_000_000) };
+        for (kind, time) in [("invoke", began_ns), (kind, began_ns + took_ns)] {
+            history += &format!("{{:process {write}, :type :{kind}, :f :write, :value {write}, :time {time}}}\n");
+        }
+    }
+    cells(&import_text(&history).unwrap()).remove(0)[3..6].to_vec()
+}
+
+#[test]
+fn operations_without_an_answer_count_with_their_wait() {
+    assert_eq!(percentiles_of_writes("info"), ["1.00 ms", "≥ 5.00 s", "≥ 5.00 s"]);
+    assert_eq!(percentiles_of_writes("fail"), ["1.00 ms"; 3], "a refusal is an answer");
+}
+
+#[test]
 fn ycsb_has_times_with_and_without_waiting() {
     let imported = import_text(YCSB).unwrap();
     assert_eq!((imported.tool.as_str(), imported.name.as_str(), imported.rows.len()), ("YCSB", "file", 3));
