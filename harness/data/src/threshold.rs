@@ -47,7 +47,7 @@ pub fn kept(row: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> Thr
         true => (metric.lower.unwrap_or(metric.value), metric.upper.unwrap_or(metric.value)),
         false => number.ends(),
     };
-    if !row.disturbed.is_empty() {
+    if number.is_disturbed {
         ThresholdOutcome::Unknown
     } else if upper <= most && lower >= least {
         ThresholdOutcome::Yes
@@ -82,7 +82,8 @@ mod tests {
         );
         assert_eq!(kept(&result, &metric(None, 10.0, None), 0.0, 9.9), ThresholdOutcome::No);
         let disturbed = ScenarioResult { disturbed: vec!["noise".into()], ..result.clone() };
-        assert_eq!(kept(&disturbed, &whole, 0.0, 8.9), ThresholdOutcome::Unknown);
+        let time = result.metric(metric::RESPONSE_NS_P50).unwrap();
+        assert_eq!(kept(&disturbed, time, 0.0, 8.9), ThresholdOutcome::Unknown);
     }
 
     #[test]

@@ -115,7 +115,7 @@ fn overload_note(row: &ScenarioResult, name: &str) -> Option<String> {
         "{} of the requests succeeded, and its times include failed requests",
         quantity::share(success.value)
     );
-    if !row.disturbed.is_empty() {
+    if row.number_of(success).is_disturbed {
         return Some(format!("{name}: only {outcome}"));
     }
     let cause = || {

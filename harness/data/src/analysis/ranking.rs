@@ -103,9 +103,6 @@ fn entry<'a>(row: &'a ScenarioResult, key: &Key) -> Result<Entry<'a>, String> {
     if let Some(doubt) = number.doubt() {
         return Err(doubt);
     }
-    if row.is_disturbed_in(&number.metric) {
-        return Err("it was disturbed".into());
-    }
     let (lower, upper) = number.ends();
     let metric = number.metric;
     let is_sampled = number.kind == NumberKind::Range && metric.class != Class::Exact && knee.is_none();

@@ -1,5 +1,5 @@
 //! Classifies a metric's value as measured, a range, a bound, or absent. Tables, pages, rankings, verdicts, exports and
-//! receipts all take their numbers from this module.
+//! receipts all take their numbers from this module, which also decides whether a number is usable.
 //!
 //! The kind is derived from data that a row stores (cycles, samples, timeouts), so it also works for results of earlier
 //! versions.
@@ -23,7 +23,7 @@ pub use gaps::CommitRates;
 
 use super::declared::{Form, Kind};
 use super::key::{Key, Part};
-use super::{Class, KneeLimit, Knob, MIN_PACE_SHARE, Metric, PhaseResult};
+use super::{Class, CurvePoint, KneeLimit, Knob, Metric, PhaseResult};
 use crate::metric;
 use crate::results::ScenarioResult;
 use crate::scenario::{Clock, Work};
@@ -94,6 +94,21 @@ pub struct Number {
     pub recurs: bool,
     /// The share of the requests that were answered, if the number is a time of theirs.
     pub success: Option<f64>,
+    /// Whether other work on the machine may have changed the number.
+    pub is_disturbed: bool,
+}
+
+impl Metric {
+    /// Returns whether other work on the machine can change this metric. Such work delays a cluster, so it changes times
+    /// and rates, but neither CPU time, sizes nor the counts of a commit.
+    pub fn can_be_disturbed(&self) -> bool {
+        let is_count = self.key.quantity().kind == Kind::Traffic
+            || self.key.has_quantity_of(metric::ALLOCATIONS_PER_COMMIT)
+            || self.class == Class::Exact && self.unit == "1";
+        // The use of cores is a rate, and the machine's includes the other work itself.
+        let is_cpu_time = self.class == Class::Cpu && self.unit == "ns";
+        !is_cpu_time && self.unit != "bytes" && !is_count
+    }
 }
 
 impl Number {
@@ -123,6 +138,7 @@ impl Number {
             follows: Vec::new(),
             recurs: false,
             success: None,
+            is_disturbed: false,
         }
     }
 
@@ -159,8 +175,15 @@ impl Number {
         match self.reason {
             Some(reason) if self.kind == NumberKind::Absent => Some(reason.into()),
             Some(reason) => Some(format!("{}: {reason}", self.value_text())),
-            None => (!knobs.is_empty()).then(|| format!("it follows {}", knobs.join(" and "))),
+            None if !knobs.is_empty() => Some(format!("it follows {}", knobs.join(" and "))),
+            None if self.is_disturbed => Some("it was disturbed".into()),
+            None => None,
         }
+    }
+
+    /// Returns whether the number is a value that is free of [doubt](Number::doubt).
+    pub fn is_usable(&self) -> bool {
+        self.doubt().is_none()
     }
 
     /// Formats the value without its bounds: `451 ms`, `310 ms recurring`, `≥ 2.50 s`, `< 10.0 ms` or `-`.
@@ -290,13 +313,13 @@ impl ScenarioResult {
         self.headline(name).map(|metric| self.number_of(metric))
     }
 
-    /// Returns whether other work on the machine may have changed this metric of the row. Such work delays a cluster, so
-    /// it changes times and rates, but neither CPU time, sizes nor the counts of a commit.
-    pub fn is_disturbed_in(&self, metric: &Metric) -> bool {
-        let is_count = metric.key.quantity().kind == Kind::Traffic
-            || metric.key.has_quantity_of(metric::ALLOCATIONS_PER_COMMIT)
-            || metric.class == Class::Exact && metric.unit == "1";
-        !self.disturbed.is_empty() && metric.class != Class::Cpu && metric.unit != "bytes" && !is_count
+    /// Returns whether other work on the machine may have changed this metric of the row.
+    pub(crate) fn is_disturbed_in(&self, metric: &Metric) -> bool {
+        !self.disturbed.is_empty() && metric.can_be_disturbed()
+    }
+
+    fn with_disturbance(&self, number: Number) -> Number {
+        Number { is_disturbed: self.is_disturbed_in(&number.metric), ..number }
     }
 
     /// Returns the [headline](Self::headline) number of one of the row's phases.
@@ -342,6 +365,7 @@ impl ScenarioResult {
         let of_fault = of_fault.and_then(|fault| fault.number(key.at(Part::Whole)));
         let mut number = of_fault.unwrap_or_else(|| self.classify_by_load(metric));
         number.metric.key.clone_from(key);
+        number = self.with_disturbance(number);
         number.recurs = number.kind.is_value() && self.outage_recurs(key);
         const NO_PAUSE: &str = "no pause recurred at one place beyond the machine's noise";
         match self.record.pause_below_ns {
@@ -440,7 +464,7 @@ impl ScenarioResult {
         let mut above = curve.iter().filter(|point| point.offered_per_s >= rate_per_s);
         // In older results these rates cover only the ramp, which may have ended below the rates of the search.
         let covers_curve = curve.iter().all(|point| !point.held || point.achieved_per_s <= rate_per_s);
-        covers_curve && above.any(|point| point.falls_behind(MIN_PACE_SHARE, curve))
+        covers_curve && above.any(|point| point.falls_behind(CurvePoint::MIN_PACE_SHARE, curve))
             || self.fell_behind_above(rate_per_s)
     }
 

@@ -79,6 +79,8 @@ impl CurvePoint {
     /// fail at every rate of the `curve` are no sign of that.
     pub fn falls_behind(&self, share: f64, curve: &[CurvePoint]) -> bool {
         let usual_success = curve.iter().map(|point| point.success).fold(0.0, f64::max);
-        !self.held && self.generator_kept_up && self.achieved_per_s < share * usual_success * self.offered_per_s
+        !self.held
+            && self.generator_kept_up
+            && self.achieved_per_s < share * usual_success * self.offered_per_s
     }
 }

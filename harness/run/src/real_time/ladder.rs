@@ -188,14 +188,17 @@ impl Ladder {
     }
 
     fn all_rungs(&self) -> impl Iterator<Item = &Rung> {
-        [&self.estimate_rungs, &self.rungs, &self.endurance_runs, &self.saturating_rungs].into_iter().flatten()
+        [&self.estimate_rungs, &self.rungs, &self.endurance_runs, &self.saturating_rungs]
+            .into_iter()
+            .flatten()
     }
 
     /// Plans a probe at twice the highest rate so far, unless the cluster or the generator has reached its limit.
     fn add_saturating_rung(&mut self) {
         let curve = self.curve();
         let Some(top) = curve.last() else { return };
-        let has_limit = top.falls_behind(SERVED_SHARE, &curve) || !top.generator_kept_up || top.success == 0.0;
+        let has_limit =
+            top.falls_behind(SERVED_SHARE, &curve) || !top.generator_kept_up || top.success == 0.0;
         if has_limit || top.offered_per_s >= self.limits.highest_per_s {
             return;
         }
@@ -204,7 +207,11 @@ impl Ladder {
         let rate_per_s = self.round_rate(2.0 * probed_per_s);
         if self.saturating_rungs.last().is_none_or(|last| last.rate_per_s < rate_per_s) {
             self.saturating_rungs.push(Rung { rate_per_s, confirming: false, probes: Vec::new() });
-            self.steps.push_back(PlannedProbe { rate_per_s, duration_s: self.limits.probe_s, begins_round: true });
+            self.steps.push_back(PlannedProbe {
+                rate_per_s,
+                duration_s: self.limits.probe_s,
+                begins_round: true,
+            });
         }
     }
 

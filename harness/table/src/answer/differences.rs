@@ -100,10 +100,12 @@ fn comparable_numbers(row: &ScenarioResult, shown: &BTreeSet<&str>) -> BTreeMap<
             && quantity.better != Better::Neither
             && !matches!(quantity.kind, Kind::Service | Kind::Stage)
             && !shown.contains(quantity.name)
-            && !row.is_disturbed_in(metric)
             && !is_without_disk
         {
-            numbers.insert(key.shown(), classify(metric));
+            let number = classify(metric);
+            if !number.is_disturbed {
+                numbers.insert(key.shown(), number);
+            }
         }
     }
     numbers

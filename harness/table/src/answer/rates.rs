@@ -159,7 +159,8 @@ fn describe_limit(row: &ScenarioResult) -> Option<String> {
     } else {
         "its queue kept growing".into()
     };
-    let young = row.metric(metric::YOUNG_SUSTAINABLE_PER_S).filter(|_| row.disturbed.is_empty());
+    let young =
+        row.number(metric::YOUNG_SUSTAINABLE_PER_S).filter(Number::is_usable).map(|young| young.metric);
     let young =
         young.filter(|young| young.value >= YOUNG_FACTOR * found.knee.sustainable_per_s.unwrap_or(0.0));
     let aged = young.map(|young| {

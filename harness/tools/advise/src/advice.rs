@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use consensus_bench_data::results::{
     Advice, Bottleneck, Confidence, Outcome, ProtocolWaits, Recommendation, Resource, ScenarioResult,
-    Severity, Status, Symptom, Withheld,
+    Severity, Status, Symptom, Withheld, reason_not_to_compare,
 };
 use consensus_bench_run::bottlenecks::{
     Background, DISK_RULES, Finding, GENERATOR_LIMITED, LOAD_NOT_SERVED, LONG_LIFE, UNBATCHED,
@@ -73,14 +73,9 @@ pub fn name_variant(advice: &mut Advice, row: &ScenarioResult, variant: &[String
 
 /// Returns the reason why no advice may be based on a result, or `None` if the result is usable.
 fn reason_to_withhold(row: &ScenarioResult) -> Option<String> {
-    match &row.outcome {
-        Outcome::Unsafe => Some("its safety check failed".into()),
-        Outcome::Interrupted => Some("it was interrupted".into()),
-        Outcome::Failed { reason } => Some(format!("it failed: {reason}")),
-        Outcome::Completed if !row.disturbed.is_empty() => {
-            Some(format!("it was disturbed: {}", row.disturbed.join("; ")))
-        }
-        Outcome::Completed => None,
+    match reason_not_to_compare(row) {
+        None if !row.disturbed.is_empty() => Some(format!("it was disturbed: {}", row.disturbed.join("; "))),
+        reason => reason,
     }
 }
 

@@ -300,6 +300,7 @@ fn board_row(
     ranking: Option<&Ranking>,
 ) -> BoardRow {
     let row_name = row.row_name();
+    let number = number(&metric, row);
     let place = ranking.and_then(|ranking| ranking.places.iter().find(|place| place.protocol == row_name));
     BoardRow {
         protocol: row.protocol.clone(),
@@ -309,19 +310,14 @@ fn board_row(
             own.tied_with_previous
                 || ranking.places.iter().filter(|other| other.place == own.place).count() > 1
         }),
-        kind: number(&metric, row).kind,
-        shown: with_cluster_size(shown(&metric, row), replicas),
+        kind: number.kind,
+        shown: with_cluster_size(number.to_string(), replicas),
         replicas,
         ratio: place.and_then(|place| place.ratio_to_best),
-        disturbed: row.is_disturbed_in(&metric),
+        disturbed: number.is_disturbed,
         interrupted: row.outcome == Outcome::Interrupted,
         metric,
     }
-}
-
-/// Formats a value with its confidence interval or range, or as a bound if it is one.
-pub(crate) fn shown(metric: &Metric, row: &ScenarioResult) -> String {
-    number(metric, row).to_string()
 }
 
 fn number(metric: &Metric, row: &ScenarioResult) -> Number {

@@ -79,7 +79,7 @@ pub fn ending(material: &Material, colours: bool) -> String {
         lines.extend(family_lines(material, &story, &paint));
         return lines.join("\n");
     }
-    lines.extend(ranking_lines(material, &story));
+    lines.extend(ranking_lines(&story));
     lines.extend(defect_lines(material));
     lines.extend(crash_sparklines(material, &paint));
     lines.extend(problem_lines(material, &story.protocols, &paint));
@@ -148,12 +148,7 @@ fn family_lines(material: &Material, story: &RunSummary, paint: &Painter) -> Vec
 }
 
 /// Returns a sentence for each ranking by a scenario's main number. Only protocols with the same guarantee are ranked.
-fn ranking_lines(material: &Material, story: &RunSummary) -> Vec<String> {
-    let is_disturbed = |scenario: &str, protocol: &str| {
-        material
-            .results()
-            .any(|row| row.scenario.name == scenario && row.protocol == protocol && !row.disturbed.is_empty())
-    };
+fn ranking_lines(story: &RunSummary) -> Vec<String> {
     // Use only the first cost of each scenario, and none of a scenario that was made to measure something else.
     let costs = story.costs.iter().filter_map(|boards| boards.first());
     let others = || story.capacity.iter().chain(&story.leader).chain(&story.headlines);
@@ -161,7 +156,7 @@ fn ranking_lines(material: &Material, story: &RunSummary) -> Vec<String> {
     let sentences = others().chain(costs).flat_map(|board| {
         let ranked = board.groups.iter().filter(|group| group.rows.iter().any(|row| row.place.is_some()));
         ranked
-            .filter(|group| !group.rows.iter().any(|row| is_disturbed(&board.scenario, &row.protocol)))
+            .filter(|group| !group.rows.iter().any(|row| row.disturbed))
             .map(|group| format!("{}, in {}: {}.", capitalised(&board.label), board.scenario, group.verdict))
     });
     sentences.flat_map(|sentence| wrap_paragraph(&sentence, 0)).collect()
@@ -275,7 +270,7 @@ fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Paint
     match count(|one| one.disturbed_in.len()) {
         0 => {}
         results => say(format!(
-            "* {results} of {} results were disturbed and get no verdict; repeat the run on an idle machine.",
+            "* {results} of {} results were disturbed and their times get no verdict; repeat the run on an idle machine.",
             material.results().count()
         )),
     }

@@ -2,7 +2,7 @@
 //! the observation was complete, the number is a bound.
 
 use super::{Number, NumberKind};
-use crate::metric;
+use crate::metric::{self, Key};
 use crate::results::{Interval, Metric, PhaseResult, ScenarioResult};
 use crate::scenario::PhaseKind;
 
@@ -52,8 +52,7 @@ impl ScenarioResult {
     pub fn reached_rate(&self) -> Option<Number> {
         let intervals = self.measured_intervals();
         let rates = intervals.clone().map(Interval::committed_per_s);
-        let most =
-            Number::of(&Metric::measured(metric::MAXIMUM_PER_S, rates.max_by(f64::total_cmp)?, None, 1));
+        let most = self.derived_number(metric::MAXIMUM_PER_S, rates.max_by(f64::total_cmp)?);
         // A step that fell behind a lower rate was only held up, because the cluster committed more afterwards.
         Some(match self.fell_behind_above(most.metric.value) {
             true => most,
@@ -80,7 +79,7 @@ impl ScenarioResult {
             let sent = intervals.iter().take_while(|interval| interval.was_sent());
             let highest = sent.map(|interval| interval.offered_per_s).max_by(f64::total_cmp)?;
             Some(into_lower_bound(
-                Number::of(&Metric::measured(metric::BREAKING_POINT_PER_S, highest, None, 1)),
+                self.derived_number(metric::BREAKING_POINT_PER_S, highest),
                 limit_reason(intervals),
             ))
         })
@@ -107,11 +106,15 @@ impl ScenarioResult {
             Some(number) => number,
             None => {
                 self.find_phase(PhaseKind::Steady)?;
-                let watched =
-                    Number::of(&Metric::measured(metric::RECOVERY_NS, phase.duration_s * 1e9, None, 1));
+                let watched = self.derived_number(metric::RECOVERY_NS, phase.duration_s * 1e9);
                 into_lower_bound(watched, "p99 was not back within 10 % of its steady value")
             }
         })
+    }
+
+    /// Returns a number that follows from the row's intervals, and is not among its metrics.
+    fn derived_number(&self, key: &Key, value: f64) -> Number {
+        self.with_disturbance(Number::of(&Metric::measured(key, value, None, 1)))
     }
 
     fn find_phase(&self, kind: PhaseKind) -> Option<&PhaseResult> {

@@ -170,6 +170,22 @@ fn knob_dependent_number_is_marked_and_not_comparable() {
 }
 
 #[test]
+fn a_disturbance_spoils_times_and_rates_but_no_costs() {
+    let row = ScenarioResult { disturbed: vec!["busy".into()], ..row() };
+    let limit = |key: &Key| kept(&row, row.metric(key).unwrap(), 0.0, f64::MAX);
+
+    let time = row.number(metric::RESPONSE_NS_P50).unwrap();
+    assert_eq!(time.doubt().unwrap(), "it was disturbed");
+    assert_eq!(limit(metric::RESPONSE_NS_P50), ThresholdOutcome::Unknown);
+    assert!(row.reached_rate().unwrap().is_disturbed);
+
+    for cost in [metric::CPU_NS_PER_COMMIT, metric::MESSAGES_PER_COMMIT] {
+        assert!(row.number(cost).unwrap().is_usable(), "{cost}");
+        assert_eq!(limit(cost), ThresholdOutcome::Yes, "{cost}");
+    }
+}
+
+#[test]
 fn waiting_is_queueing_only_behind_other_requests() {
     let share = |rate_per_s, response, submission| {
         let values = [

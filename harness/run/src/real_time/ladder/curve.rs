@@ -125,7 +125,11 @@ impl Ladder {
             rung.mostly(|probe| criteria.is_saturated(probe) && !criteria.is_generator_bound(probe))
                 || rung.cpu_ns_per_commit().is_some_and(|cpu_ns| cpu_ns * achieved(rung) >= BUSY_CORES * 1e9)
         };
-        self.rungs.iter().chain(&self.saturating_rungs).filter(is_busy).max_by(|a, b| achieved(a).total_cmp(&achieved(b)))
+        self.rungs
+            .iter()
+            .chain(&self.saturating_rungs)
+            .filter(is_busy)
+            .max_by(|a, b| achieved(a).total_cmp(&achieved(b)))
     }
 
     pub(super) fn saturated_cpu(&self) -> Option<Metric> {

@@ -48,7 +48,7 @@ fn a_disturbed_run_and_an_unsafe_one_get_a_reason_and_no_advice() {
     assert_eq!((advice.recommendations.len(), advice.symptoms.len()), (0, 0));
     assert_eq!(advice.withheld[0].reason, "it was disturbed: threads waited");
     for (outcome, reason) in [
-        (Outcome::Unsafe, "its safety check failed"),
+        (Outcome::Unsafe, "it violated safety"),
         (Outcome::Interrupted, "it was interrupted"),
         (Outcome::Failed { reason: "a replica stopped".into() }, "it failed: a replica stopped"),
     ] {

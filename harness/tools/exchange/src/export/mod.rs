@@ -141,10 +141,13 @@ pub fn export(recorded: &NamedRuns, format: ToolFormat, output: &Path) -> Result
     Ok(Export { files, left_out, disturbed })
 }
 
-/// Returns the metrics of a row that other tools may take for its properties. They would plot and compare a disturbed time
-/// like any other, whatever its mark.
-pub(crate) fn exported_metrics(row: &ScenarioResult) -> impl Iterator<Item = &Metric> {
-    row.sound_metrics().filter(|metric| !row.is_disturbed_in(metric))
+/// Returns the metrics of a row that other tools may take for its properties, each with its number. They would plot and
+/// compare a disturbed time like any other, whatever its mark.
+pub(crate) fn exported_metrics(row: &ScenarioResult) -> impl Iterator<Item = (&Metric, results::Number)> {
+    let number_of = row.classifier();
+    row.sound_metrics()
+        .map(move |metric| (metric, number_of(metric)))
+        .filter(|(_, number)| !number.is_disturbed)
 }
 
 type CollectedNumbers<'a> = (Vec<ExportedNumber<'a>>, Vec<Remark>, Vec<Remark>);
@@ -168,9 +171,8 @@ fn collect_numbers(recorded: &NamedRuns) -> Result<CollectedNumbers<'_>, ExportE
         if !result.disturbed.is_empty() {
             disturbed.push(Remark { name: row.clone(), reason: result.disturbed.join("; ") });
         }
-        let number_of = result.classifier();
-        for metric in exported_metrics(result) {
-            let number = ExportedNumber { row: row.clone(), result, metric, qualified: number_of(metric) };
+        for (metric, qualified) in exported_metrics(result) {
+            let number = ExportedNumber { row: row.clone(), result, metric, qualified };
             match number.qualified.reason.filter(|_| number.qualified.kind == NumberKind::Absent) {
                 None => numbers.push(number),
                 Some(reason) => left_out.push(number.left_out_remark(reason)),

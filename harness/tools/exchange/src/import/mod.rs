@@ -100,7 +100,9 @@ impl ImportedRow {
         match (self.answered, self.success) {
             (Some(answered), _) => 100.0 * answered < percent,
             // A row without any success has the times of the failures themselves.
-            (None, Some(success)) => success > 0.0 && 1.0 - success > NEGLIGIBLE_SHARE * (1.0 - percent / 100.0),
+            (None, Some(success)) => {
+                success > 0.0 && 1.0 - success > NEGLIGIBLE_SHARE * (1.0 - percent / 100.0)
+            }
             (None, None) => false,
         }
     }

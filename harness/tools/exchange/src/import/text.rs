@@ -51,7 +51,8 @@ pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
 /// Returns the sentence that explains the bounds among the cells, if there are any.
 pub fn legend(imported: &Imported) -> Option<&'static str> {
     let has_bound = imported.rows.iter().any(|row| row.ns.iter().any(|&(percent, _)| row.is_bound(percent)));
-    has_bound.then_some("≥ marks a lower bound: requests failed or got no answer, so their times are unknown.")
+    has_bound
+        .then_some("≥ marks a lower bound: requests failed or got no answer, so their times are unknown.")
 }
 
 /// Returns a sentence with the result of the safety check.

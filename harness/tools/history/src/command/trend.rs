@@ -208,7 +208,7 @@ fn format_summary(trends: &Trends) -> String {
     if trends.disturbed_entries > 0 {
         let entries = format_entry_count(trends.disturbed_entries);
         lines.push(format!(
-            "{entries} disturbed: left out of all metrics except exact ones; `--with-disturbed` includes them"
+            "{entries} disturbed: left out of times and rates; `--with-disturbed` includes them"
         ));
     }
     if trends.incomplete_entries > 0 {

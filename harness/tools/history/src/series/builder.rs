@@ -129,12 +129,10 @@ impl Adding<'_> {
         let Some(skipped) = rest.iter().position(|known| known.name == name) else { return false };
         self.next += skipped + 1;
         let MetricValues { newest, by_machine, .. } = &mut rest[skipped];
-        let is_exact = newest.class == Class::Exact;
-        // A disturbance changes a run's times, but not its counts.
-        if self.is_disturbed && !is_exact {
+        if self.is_disturbed && newest.can_be_disturbed() {
             return true;
         }
-        let machine = if is_exact { 0 } else { self.machine };
+        let machine = if newest.class == Class::Exact { 0 } else { self.machine };
         if by_machine.len() <= machine {
             by_machine.resize(machine + 1, Values::default());
         }

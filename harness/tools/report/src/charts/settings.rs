@@ -166,7 +166,7 @@ fn point(row: &ScenarioResult, key: &Key, place: usize) -> Option<ChartPoint> {
         false => row.number(key).filter(|number| number.kind != NumberKind::Absent)?,
     };
     let (lower, upper) = number.interval().unzip();
-    let disturbed = row.is_disturbed_in(&number.metric).then(|| "disturbed".to_string());
+    let disturbed = number.is_disturbed.then(|| "disturbed".to_string());
     let caveat = (!number.kind.is_value()).then(|| number.value_text()).or(disturbed);
     Some(ChartPoint {
         lower,

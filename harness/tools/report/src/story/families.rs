@@ -98,7 +98,7 @@ pub(super) struct Entry<'a> {
 
 impl Entry<'_> {
     pub(super) fn is_disturbed(&self) -> bool {
-        self.number.kind != NumberKind::Absent && self.row.is_disturbed_in(&self.number.metric)
+        self.number.kind != NumberKind::Absent && self.number.is_disturbed
     }
 
     fn text(&self) -> String {

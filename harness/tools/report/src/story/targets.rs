@@ -35,6 +35,7 @@ struct TargetVerdict<'a> {
     value: f64,
     better: Better,
     kind: NumberKind,
+    is_disturbed: bool,
     result: &'a ScenarioResult,
 }
 
@@ -75,6 +76,7 @@ fn worst_verdict<'a>(
             value: number.metric.value,
             better: found.better,
             kind: number.kind,
+            is_disturbed: number.is_disturbed,
             result,
         })
     });
@@ -95,7 +97,7 @@ fn to_held(
         return CheckedTarget { target, met: None, evidence: "not measured in this run".into() };
     };
     let why = match judged.met {
-        ThresholdOutcome::Unknown if !judged.result.disturbed.is_empty() => ", but the run was disturbed",
+        ThresholdOutcome::Unknown if judged.is_disturbed => ", but the run was disturbed",
         ThresholdOutcome::Unknown if judged.limit.is_infinite() => {
             ", which is too short to distinguish a leak from an uncompacted log"
         }
@@ -172,12 +174,12 @@ fn check_memory_growth(steady: &[&ScenarioResult]) -> CheckedTarget {
         let found = row.resources.iter().flat_map(|resources| &resources.bottlenecks);
         found.into_iter().any(|found| found.resource == Resource::Memory && found.unit == "bytes/s")
     };
-    let judged = worst_verdict(steady, metric::MEMORY_GROWTH_BYTES_PER_S, |row, _| {
-        let met = match (row.disturbed.is_empty(), grows(row)) {
-            (false, _) => ThresholdOutcome::Unknown,
-            (true, true) if row.safety.acknowledged < COMMANDS_UNTIL_COMPACTED => ThresholdOutcome::Unknown,
-            (true, true) => ThresholdOutcome::No,
-            (true, false) => ThresholdOutcome::Yes,
+    let judged = worst_verdict(steady, metric::MEMORY_GROWTH_BYTES_PER_S, |row, growth| {
+        let met = match (row.number_of(growth).is_disturbed, grows(row)) {
+            (true, _) => ThresholdOutcome::Unknown,
+            (false, true) if row.safety.acknowledged < COMMANDS_UNTIL_COMPACTED => ThresholdOutcome::Unknown,
+            (false, true) => ThresholdOutcome::No,
+            (false, false) => ThresholdOutcome::Yes,
         };
         (met, f64::INFINITY)
     });

@@ -93,7 +93,8 @@ fn entry_value(run: &RunResults, protocol: &str, rows: &[&ScenarioResult]) -> Va
     for (part, holds) in SECTIONS {
         let of_scenario = |row: &&ScenarioResult| {
             let wanted = |key: &Key| matches!(key.part(), Part::Whole | Part::Host(_)) && holds(key);
-            let metrics = exported_metrics(row).filter(|metric| wanted(&metric.key));
+            let metrics =
+                exported_metrics(row).map(|(metric, _)| metric).filter(|metric| wanted(&metric.key));
             let metrics: Map<String, Value> =
                 metrics.map(|metric| (metric.key.to_string(), json!(metric.value))).collect();
             (row.scenario.name.clone() + &row.variant_after("/"), Value::Object(metrics))

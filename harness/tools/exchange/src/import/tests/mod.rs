@@ -45,7 +45,8 @@ fn percentiles_of_writes(kind: &str) -> Vec<String> {
         let began_ns = write * 10_000_000_000;
         let (kind, took_ns) = if write % 10 == 9 { (kind, 5_000_000_000) } else { ("ok", 1_000_000) };
         for (kind, time) in [("invoke", began_ns), (kind, began_ns + took_ns)] {
-            history += &format!("{{:process {write}, :type :{kind}, :f :write, :value {write}, :time {time}}}\n");
+            history +=
+                &format!("{{:process {write}, :type :{kind}, :f :write, :value {write}, :time {time}}}\n");
         }
     }
     cells(&import_text(&history).unwrap()).remove(0)[3..6].to_vec()
