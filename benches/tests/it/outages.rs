@@ -55,6 +55,21 @@ fn every_cycle_in_real_time_has_a_new_cluster_with_its_own_seed() {
     assert_eq!(result.metric("crash_follower_availability_ratio").unwrap().n, 3);
 }
 
+#[test]
+fn failed_requests_are_summed_over_cycles_and_seeds() {
+    for (kind, repeats) in [("fault_tolerance", "cycles"), ("virtual_fault_tolerance", "seeds")] {
+        let measure = format!(
+            "kind = '{kind}', rate_per_s = 200, before_s = 0.2, after_s = 0.5, {repeats} = 3, \
+             fault = [{{ kind = 'crash', target = 'majority', for_s = 1.5 }}]"
+        );
+        let mut job = job("raft-rs", &measure);
+        job.scenario.timeout_ms = 1_000.0;
+        // In each cycle, the 100 requests of the fault's first half second time out.
+        let failed = run(&job).metric("crash_majority_failed_requests").unwrap().value;
+        assert!(failed >= 250.0, "{kind}: {failed}");
+    }
+}
+
 fn after_a_crash_of_the_leader(protocol: &str) -> ScenarioResult {
     let measure = "kind = 'virtual_fault_tolerance', rate_per_s = 500, for_s = 2, seeds = 1, \
                    fault = [{ kind = 'crash', target = 'leader' }]";

@@ -38,6 +38,14 @@ fn every_rate_above_the_capacity_has_only_bounds() {
     assert!(said.contains("the backlog was still growing"), "{said}");
 }
 
+#[test]
+fn the_footer_names_the_columns_that_are_no_medians() {
+    let scenario = "storage = 'wal'\nmeasure = { kind = 'virtual_fault_tolerance', rate_per_s = 200, seeds = 3, \
+                    event = [{ kind = 'crash', target = 'follower', for_s = 0.5 }] }";
+    let [said, _] = run(scenario, "raft-rs");
+    assert!(said.contains("medians of 3 seeds, except wasted (their maximum)."), "{said}");
+}
+
 /// A commit waits for the leader's disk and for the flush before its own, but for no follower's disk.
 #[test]
 fn a_slow_disk_has_the_response_time_meanwhile() {

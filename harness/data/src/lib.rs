@@ -3,6 +3,7 @@
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 pub mod analysis;
+pub mod cycles;
 pub mod exact_values;
 pub mod files;
 pub mod machine;

@@ -5,11 +5,9 @@
 
 use std::ops::Range;
 
-use consensus_bench_data::metric::{self, Key, Variant};
-use consensus_bench_data::results::Metric;
+use consensus_bench_data::cycles::CycleValue;
 use consensus_bench_data::summary::ON_TIME_DELAY_MS;
 use consensus_bench_load::ledger::{RequestEnd, Tally, Times};
-use consensus_bench_stats::{median, median_interval};
 
 use crate::measure::{FaultMarks, before_fault};
 
@@ -17,9 +15,9 @@ use crate::measure::{FaultMarks, before_fault};
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Served {
     /// The share that was acknowledged within the clients' timeout.
-    available: f64,
+    pub(super) available: CycleValue,
     /// The share that was acknowledged at most [`ON_TIME_DELAY_MS`] later than the median before the fault.
-    on_time: f64,
+    pub(super) on_time: CycleValue,
 }
 
 /// Returns the shares for the periods `during` which an event was in force, or `None` if no request was due in them.
@@ -29,41 +27,10 @@ pub(super) fn served(trace: &[RequestEnd], marks: &FaultMarks, during: &[Range<u
     let due = || trace.iter().filter(|one| during.iter().any(|time| time.contains(&one.due_ns)));
     let counts = Some(Tally::of(due()).counts).filter(|counts| counts.due > 0)?;
     let on_time = due().filter(|one| one.is_answered() && one.response_ns <= limit_ns).count();
-    Some(Served { available: counts.success(), on_time: on_time as f64 / counts.due as f64 })
-}
-
-/// Returns the medians over real-time cycles, each with its 95 % interval or its range.
-pub(super) fn availability_metrics(cycles: &[Served]) -> Vec<Metric> {
-    let metric = |(key, mut shares): (&Key, Vec<f64>)| {
-        let (middle, range) = median_and_range(&mut shares)?;
-        let bounds = median_interval(&mut shares).or((cycles.len() > 1).then_some(range));
-        Some(Metric::measured(key, middle, bounds, cycles.len() as u64))
-    };
-    shares_by_key(cycles).into_iter().filter_map(metric).collect()
-}
-
-/// Returns the medians, minima and maxima over seeds.
-pub(super) fn virtual_availability_metrics(seeds: &[Served]) -> Vec<Metric> {
-    let metrics = |(key, mut shares): (&Key, Vec<f64>)| {
-        let (middle, (lowest, highest)) = median_and_range(&mut shares)?;
-        let metric =
-            |(variant, value)| Metric { n: seeds.len() as u64, ..Metric::exact(&key.with(variant), value) };
-        Some([(Variant::Plain, middle), (Variant::Lowest, lowest), (Variant::Highest, highest)].map(metric))
-    };
-    shares_by_key(seeds).into_iter().filter_map(metrics).flatten().collect()
-}
-
-fn shares_by_key(cycles: &[Served]) -> [(&'static Key, Vec<f64>); 2] {
-    [
-        (metric::AVAILABILITY_RATIO, cycles.iter().map(|cycle| cycle.available).collect()),
-        (metric::ON_TIME_RATIO, cycles.iter().map(|cycle| cycle.on_time).collect()),
-    ]
-}
-
-fn median_and_range(values: &mut [f64]) -> Option<(f64, (f64, f64))> {
-    values.sort_by(f64::total_cmp);
-    let range = (*values.first()?, *values.last()?);
-    Some((median(values)?, range))
+    Some(Served {
+        available: CycleValue::share(counts.answered, counts.due),
+        on_time: CycleValue::share(on_time as u64, counts.due),
+    })
 }
 
 #[cfg(test)]
@@ -97,7 +64,7 @@ mod tests {
             }
         };
         let found = served(&(0..6_000).map(end).collect::<Vec<_>>(), &marks(), times)?;
-        Some((found.available, found.on_time))
+        Some((found.available.value(), found.on_time.value()))
     }
 
     fn shares(answer: impl Fn(u64) -> Option<u64>) -> (f64, f64) {
@@ -134,16 +101,5 @@ mod tests {
         let two_faults = [2_000 * MS..2_400 * MS, 3_900 * MS..4_000 * MS];
         assert_eq!(shares_during(&two_faults, |due| (due >= 2_800).then_some(due)), Some((0.2, 0.2)));
         assert_eq!(shares_during(&[], Some), None);
-    }
-
-    #[test]
-    fn cycles_give_their_median_and_their_range() {
-        let cycles = [0.5, 0.1, 0.6].map(|on_time| Served { available: 1.0, on_time });
-        let real = availability_metrics(&cycles);
-        let real: Vec<_> = real.iter().map(|one| (one.value, one.lower, one.upper, one.n)).collect();
-        assert_eq!(real, [(1.0, Some(1.0), Some(1.0), 3), (0.5, Some(0.1), Some(0.6), 3)]);
-        let seeds = virtual_availability_metrics(&cycles);
-        assert_eq!(seeds.iter().map(|one| one.value).collect::<Vec<_>>(), [1.0, 1.0, 1.0, 0.5, 0.1, 0.6]);
-        assert_eq!((availability_metrics(&[]), virtual_availability_metrics(&[])), (Vec::new(), Vec::new()));
     }
 }

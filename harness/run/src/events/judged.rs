@@ -2,14 +2,15 @@
 
 use std::ops::Range;
 
-use consensus_bench_data::metric::{self, Kind};
+use consensus_bench_data::cycles::combine;
+use consensus_bench_data::metric::{self, Key, Kind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
-use consensus_bench_data::scenario::{Clock, EventKind, FaultKind};
+use consensus_bench_data::scenario::{Clock, Episode, EventKind, FaultKind};
 use consensus_bench_load::generator::Trace;
 use consensus_bench_load::ledger::{RequestEnd, Tally};
 use protocol_core::{Counters, Traffic};
 
-use super::availability::{Served, availability_metrics, served, virtual_availability_metrics};
+use super::availability::{Served, served};
 use super::cause::unrecovered_ns;
 use super::cycle::ObservedCycle;
 use super::error::EventError;
@@ -37,7 +38,7 @@ pub(super) struct EvaluatedCycle {
     /// The result for reads, if they are evaluated separately.
     of_reads: Option<FaultCycle>,
     /// The longest time without a commit before the events.
-    gap_before_ns: f64,
+    gap_before_ns: u64,
     /// The outcome of the requests during the faults, if there are any.
     served: Option<Served>,
     /// The 99th percentile of the requests that were due after the events.
@@ -127,51 +128,52 @@ impl EvaluatedCycles {
         self.all.iter().all(|cycle| cycle.seen.marks.tolerated)
     }
 
-    /// Returns the medians over the cycles. They have confidence intervals in real time, and are exact in virtual time.
-    pub(super) fn metrics(&self, tolerance: &Tolerance, seed: u64, bandwidth: Option<f64>) -> Vec<Metric> {
-        let episode = tolerance.episode;
-        let seen: Vec<_> = self.all.iter().map(|cycle| &cycle.seen).collect();
+    /// Returns the metrics of the episode, each combined over the cycles as its quantity declares.
+    pub(super) fn metrics(&self, episode: &Episode, bandwidth: Option<f64>) -> Vec<Metric> {
+        let clock = &episode.load.clock;
         let cycles = self.each(|cycle| Some(cycle.result.clone()));
+        let mut metrics = fault_metrics(&cycles, self.is_tolerated(), clock);
+        metrics.extend(read_metrics(&self.each(|cycle| cycle.of_reads.clone()), clock));
+        metrics.extend(combine(metric::UNRECOVERED_NS, clock, self.each(|cycle| cycle.unrecovered_ns)));
+
         let served = self.each(|cycle| cycle.served);
-        let unrecovered = self.each(|cycle| cycle.unrecovered_ns);
-        let of_reads = self.each(|cycle| cycle.of_reads.clone());
-        let changes: Vec<_> = seen.iter().filter_map(|one| one.change).collect();
-        let disks: Vec<_> = seen.iter().flat_map(|one| one.disks.iter().copied()).collect();
-        let mut others = procedure_metrics(episode.state_bytes().is_some(), &changes);
-        others.extend(transfer_floor(episode.state_bytes(), bandwidth));
-        others.extend(
-            unrecovered.iter().min().map(|&ns| {
-                Metric::measured(metric::UNRECOVERED_NS, ns as f64, None, unrecovered.len() as u64)
-            }),
-        );
-        let rotating = seen.iter().filter(|one| one.leader_rotates).count();
-        others.extend((rotating > 0).then(|| {
-            Metric::measured(
-                metric::LEADER_ROTATES_SHARE,
-                rotating as f64 / seen.len() as f64,
-                None,
-                seen.len() as u64,
-            )
-        }));
-        if !of_reads.is_empty() {
-            others.extend(read_metrics(&of_reads, seed));
+        metrics.extend(combine(metric::AVAILABILITY_RATIO, clock, served.iter().map(|one| one.available)));
+        metrics.extend(combine(metric::ON_TIME_RATIO, clock, served.iter().map(|one| one.on_time)));
+
+        let changes = self.each(|cycle| cycle.seen.change);
+        metrics.extend(procedure_metrics(episode.state_bytes().is_some(), &changes, clock));
+        metrics.extend(transfer_floor(episode.state_bytes(), bandwidth, clock));
+
+        let rotates = self.each(|cycle| Some(cycle.seen.leader_rotates));
+        if rotates.contains(&true) {
+            metrics.extend(combine(metric::LEADER_ROTATES_SHARE, clock, rotates));
         }
-        if episode.load.clock == Clock::Real {
-            let mut metrics = fault_metrics(&cycles, self.is_tolerated(), seed);
-            metrics.extend(availability_metrics(&served));
-            metrics.extend(others);
-            let gap = consensus_bench_stats::median(&mut self.each(|cycle| Some(cycle.gap_before_ns)));
-            metrics
-                .extend(gap.map(|ns| Metric::measured(metric::GAP_BEFORE_NS, ns, None, seen.len() as u64)));
-            metrics
-                .extend(succession_metrics(&seen.iter().map(|one| one.succession).collect::<Vec<_>>(), seed));
-            if matches!(episode.events[..], [event] if event.kind == EventKind::Fault(FaultKind::Crash)) {
-                metrics.extend(restart_metric(&seen.iter().map(|one| one.marks.clone()).collect::<Vec<_>>()));
-            }
-            metrics.extend(disk_metrics(&disks, seed));
-            return metrics;
+
+        let disks: Vec<_> = self.all.iter().flat_map(|cycle| cycle.seen.disks.iter().copied()).collect();
+        if *clock == Clock::Real {
+            metrics.extend(disk_metrics(&disks));
+            self.add_real_time_metrics(episode, &mut metrics);
+        } else {
+            metrics.extend(virtual_disk_metrics(&disks, clock));
+            metrics.extend(virtual_fault_metrics(&cycles, self.is_tolerated(), clock));
+            self.add_virtual_time_metrics(episode, &mut metrics);
         }
-        let mut metrics = virtual_fault_metrics(&cycles, self.is_tolerated());
+        metrics
+    }
+
+    /// Adds the metrics that only real time has.
+    fn add_real_time_metrics(&self, episode: &Episode, metrics: &mut Vec<Metric>) {
+        let gaps_ns = self.each(|cycle| Some(cycle.gap_before_ns));
+        metrics.extend(combine(metric::GAP_BEFORE_NS, &Clock::Real, gaps_ns));
+        metrics.extend(succession_metrics(&self.each(|cycle| Some(cycle.seen.succession))));
+
+        if matches!(episode.events[..], [event] if event.kind == EventKind::Fault(FaultKind::Crash)) {
+            metrics.extend(restart_metric(&self.each(|cycle| Some(cycle.seen.marks.clone()))));
+        }
+    }
+
+    /// Adds the metrics that only virtual time has, which are mostly the costs of recovery.
+    fn add_virtual_time_metrics(&self, episode: &Episode, metrics: &mut Vec<Metric>) {
         if episode.faults().next().is_none() {
             // A procedure has no end that the cluster waits for, so recovery metrics do not apply.
             metrics.retain(|metric| {
@@ -179,31 +181,20 @@ impl EvaluatedCycles {
                     && !metric.key.has_quantity_of(metric::RECOVERED_BEFORE_ITS_END)
             });
         }
-        metrics.extend(
-            others.iter().map(|metric| Metric { n: metric.n, ..Metric::exact(&metric.key, metric.value) }),
-        );
-        let calm = cycles.iter().map(|cycle| cycle.p99_before_ns).max().filter(|_| !changes.is_empty());
-        metrics.extend(calm.map(|ns| Metric::exact(metric::RESPONSE_NS_P99_BEFORE, ns as f64)));
-        metrics.extend(virtual_availability_metrics(&served));
-        metrics.extend(virtual_disk_metrics(&disks));
-        metrics.extend(self.recovery_costs());
-        metrics
-    }
 
-    /// Returns the costs of recovery, each as its maximum over the cycles.
-    fn recovery_costs(&self) -> impl Iterator<Item = Metric> {
-        let traffic = || self.work.iter().map(|(work, _)| work.traffic);
-        let worst = [
-            (metric::RESPONSE_NS_P99_AFTER, self.all.iter().filter_map(|cycle| cycle.p99_after_ns).max()),
-            (
-                metric::MESSAGES_PER_CYCLE,
-                traffic().map(|kinds| kinds.iter().map(|one| one.messages).sum()).max(),
-            ),
-            (metric::BYTES_PER_CYCLE, traffic().map(|kinds| kinds.iter().map(|one| one.bytes).sum()).max()),
-            (metric::MESSAGES_TO_DOWN, self.work.iter().map(|(_, to_down)| to_down.messages).max()),
-            (metric::BYTES_TO_DOWN, self.work.iter().map(|(_, to_down)| to_down.bytes).max()),
-        ];
-        worst.into_iter().filter_map(|(key, value)| Some(Metric::exact(key, value? as f64)))
+        let mut add = |key: &Key, values: Vec<u64>| metrics.extend(combine(key, &episode.load.clock, values));
+        if episode.procedures().next().is_some() {
+            add(metric::RESPONSE_NS_P99_BEFORE, self.each(|cycle| Some(cycle.result.p99_before_ns)));
+        }
+        add(metric::RESPONSE_NS_P99_AFTER, self.each(|cycle| cycle.p99_after_ns));
+
+        let sent = |amount: fn(&Traffic) -> u64| -> Vec<u64> {
+            self.work.iter().map(|(all, _)| all.traffic.iter().map(amount).sum()).collect()
+        };
+        add(metric::MESSAGES_PER_CYCLE, sent(|traffic| traffic.messages));
+        add(metric::BYTES_PER_CYCLE, sent(|traffic| traffic.bytes));
+        add(metric::MESSAGES_TO_DOWN, self.work.iter().map(|(_, to_down)| to_down.messages).collect());
+        add(metric::BYTES_TO_DOWN, self.work.iter().map(|(_, to_down)| to_down.bytes).collect());
     }
 }
 

@@ -222,7 +222,7 @@ impl EpisodeRun<'_> {
         };
         if self.is_safe {
             self.evaluated.check_health()?;
-            self.found.metrics = self.evaluated.metrics(tolerance, job.scenario.seed, bandwidth);
+            self.found.metrics = self.evaluated.metrics(episode, bandwidth);
             self.found.metrics.extend(costs);
         }
         Ok(())

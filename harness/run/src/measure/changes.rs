@@ -1,11 +1,10 @@
 //! The cost of an operator's procedure apart from the outage, and its theoretical minimum.
 
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::cycles::{combine, without_bounds};
+use consensus_bench_data::metric;
 use consensus_bench_data::results::Metric;
-use consensus_bench_data::scenario::Procedure;
+use consensus_bench_data::scenario::{Clock, Procedure};
 use protocol_core::{Counters, MessageKind};
-
-use super::outage::median_metric;
 
 /// The measurements of the procedures in one cycle.
 #[derive(Clone, Copy, Debug)]
@@ -18,24 +17,25 @@ pub(crate) struct ProcedureCosts {
     pub(crate) leader_cpu_ns: Option<u64>,
 }
 
-/// Returns the medians over the cycles.
-pub(crate) fn procedure_metrics(has_state: bool, changes: &[ProcedureCosts]) -> Vec<Metric> {
-    let transfers = changes.iter().filter(|_| has_state);
-    let all: [(&Key, Vec<f64>); 3] = [
-        (metric::CHANGED_NS, changes.iter().map(|one| one.took_ns as f64).collect()),
-        (
-            metric::SNAPSHOT_BYTES_SENT,
-            transfers.clone().map(|one| one.sent.of(MessageKind::StateTransfer).bytes as f64).collect(),
-        ),
-        (metric::LEADER_CPU_NS, transfers.filter_map(|one| Some(one.leader_cpu_ns? as f64)).collect()),
-    ];
-    let seen = all.into_iter().filter(|(_, values)| !values.is_empty());
-    seen.map(|(key, values)| median_metric(key, values)).collect()
+/// Returns the metrics of the procedures over their cycles.
+pub(crate) fn procedure_metrics(has_state: bool, changes: &[ProcedureCosts], clock: &Clock) -> Vec<Metric> {
+    let mut metrics = combine(metric::CHANGED_NS, clock, changes.iter().map(|one| one.took_ns));
+    if has_state {
+        let bytes = changes.iter().map(|one| one.sent.of(MessageKind::StateTransfer).bytes);
+        let cpu_ns = changes.iter().filter_map(|one| one.leader_cpu_ns);
+        metrics.extend(combine(metric::SNAPSHOT_BYTES_SENT, clock, bytes));
+        metrics.extend(combine(metric::LEADER_CPU_NS, clock, cpu_ns));
+    }
+    metrics
 }
 
 /// Returns the time needed to transfer the state over a link with `bandwidth` bytes per second.
-pub(crate) fn transfer_floor(state_bytes: Option<u64>, bandwidth: Option<f64>) -> Option<Metric> {
-    Some(Metric::measured(metric::CHANGED_NS_FLOOR, state_bytes? as f64 * 1e9 / bandwidth?, None, 1))
+pub(crate) fn transfer_floor(
+    state_bytes: Option<u64>,
+    bandwidth: Option<f64>,
+    clock: &Clock,
+) -> Option<Metric> {
+    Some(without_bounds(metric::CHANGED_NS_FLOOR, clock, state_bytes? as f64 * 1e9 / bandwidth?, 1))
 }
 
 /// Returns the minimum numbers of messages and one-way delays for a procedure in Raft. `members` is the size before the

@@ -1,10 +1,10 @@
 //! Metrics of a replica's reaction to a disk fault.
 
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::cycles::combine;
+use consensus_bench_data::metric;
 use consensus_bench_data::results::Metric;
+use consensus_bench_data::scenario::Clock;
 use protocol_core::DiskSeen;
-
-use super::outage::median_metric;
 
 /// The outcome of one injection of a disk fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,41 +23,31 @@ pub(crate) struct DiskCycle {
 }
 
 /// Returns the share of cycles with each outcome, among the cycles in which that outcome was checked.
-pub(crate) fn disk_metrics(cycles: &[DiskCycle], _seed: u64) -> Vec<Metric> {
-    let witness = |key: &Key, of: fn(&DiskCycle) -> u64| {
-        let counts: Vec<f64> = cycles.iter().map(|cycle| of(cycle) as f64).collect();
-        (!counts.is_empty()).then(|| median_metric(key, counts))
-    };
-    let witnesses = [
-        witness(metric::FLUSHES_HELD, |cycle| cycle.seen.held),
-        witness(metric::FLUSHES_FAILED, |cycle| cycle.seen.failed),
-    ];
-    let shares = [
-        share(cycles, metric::REPLACED_SHARE, |cycle| cycle.replaced),
-        share(cycles, metric::STOPPED_SHARE, |cycle| Some(cycle.stopped)),
-        share(cycles, metric::RESTART_NEEDED_SHARE, |cycle| Some(cycle.restart_needed)),
-        share(cycles, metric::READS_ANSWERED_SHARE, |cycle| cycle.answers_reads),
-    ];
-    shares.into_iter().chain(witnesses).flatten().collect()
+pub(crate) fn disk_metrics(cycles: &[DiskCycle]) -> Vec<Metric> {
+    let clock = &Clock::Real;
+    [
+        outcome_shares(cycles, clock),
+        combine(metric::READS_ANSWERED_SHARE, clock, cycles.iter().filter_map(|cycle| cycle.answers_reads)),
+        combine(metric::FLUSHES_HELD, clock, cycles.iter().map(|cycle| cycle.seen.held)),
+        combine(metric::FLUSHES_FAILED, clock, cycles.iter().map(|cycle| cycle.seen.failed)),
+    ]
+    .concat()
 }
 
 /// Returns the shares of outcomes in virtual time, over all seeds.
-pub(crate) fn virtual_disk_metrics(cycles: &[DiskCycle]) -> Vec<Metric> {
-    let shares = [
-        share(cycles, metric::REPLACED_SHARE, |cycle| cycle.replaced),
-        share(cycles, metric::STOPPED_SHARE, |cycle| Some(cycle.stopped)),
-        share(cycles, metric::RESTART_NEEDED_SHARE, |cycle| Some(cycle.restart_needed))
-            .filter(|share| share.value > 0.0),
-    ];
-    let exact = |metric: Metric| Metric { n: metric.n, ..Metric::exact(&metric.key, metric.value) };
-    shares.into_iter().flatten().map(exact).collect()
+pub(crate) fn virtual_disk_metrics(seeds: &[DiskCycle], clock: &Clock) -> Vec<Metric> {
+    let mut metrics = outcome_shares(seeds, clock);
+    metrics.retain(|share| share.key != metric::RESTART_NEEDED_SHARE || share.value > 0.0);
+    metrics
 }
 
-fn share(cycles: &[DiskCycle], key: &Key, of: fn(&DiskCycle) -> Option<bool>) -> Option<Metric> {
-    let looked: Vec<bool> = cycles.iter().filter_map(of).collect();
-    let happened = looked.iter().filter(|&&happened| happened).count() as f64;
-    let share = happened / looked.len() as f64;
-    (!looked.is_empty()).then(|| Metric::measured(key, share, None, looked.len() as u64))
+fn outcome_shares(cycles: &[DiskCycle], clock: &Clock) -> Vec<Metric> {
+    [
+        combine(metric::REPLACED_SHARE, clock, cycles.iter().filter_map(|cycle| cycle.replaced)),
+        combine(metric::STOPPED_SHARE, clock, cycles.iter().map(|cycle| cycle.stopped)),
+        combine(metric::RESTART_NEEDED_SHARE, clock, cycles.iter().map(|cycle| cycle.restart_needed)),
+    ]
+    .concat()
 }
 
 #[cfg(test)]
@@ -69,7 +59,7 @@ mod tests {
         let seen = DiskSeen { held: 4, failed: 0 };
         let cycle = DiskCycle { seen, replaced: Some(true), ..DiskCycle::default() };
         let cycles = [cycle, DiskCycle { replaced: Some(false), stopped: true, ..cycle }];
-        let metrics = disk_metrics(&cycles, 1);
+        let metrics = disk_metrics(&cycles);
         let found: Vec<(&str, f64, u64)> =
             metrics.iter().map(|metric| (metric.key.name(), metric.value, metric.n)).collect();
         assert_eq!(
@@ -82,6 +72,6 @@ mod tests {
                 ("flushes_failed", 0.0, 2)
             ]
         );
-        assert_eq!(disk_metrics(&[], 1), []);
+        assert_eq!(disk_metrics(&[]), []);
     }
 }

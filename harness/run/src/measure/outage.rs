@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use consensus_bench_data::cycles::combine;
 use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::results::{FaultCycle, FaultResult, FaultTimeline, Metric};
+use consensus_bench_data::scenario::Clock;
 use consensus_bench_load::ledger::{RequestEnd, Tally, Times};
-use consensus_bench_stats::{self as stats, median_interval, nearest_rank};
 
 /// The share of the rate before the fault that counts as recovered.
 const RECOVERED_RATE_SHARE: f64 = 0.95;
@@ -228,43 +229,44 @@ pub(crate) fn before_fault(trace: &[RequestEnd], marks: &FaultMarks) -> Tally {
     Tally::of(due_before(marks.fault_ns - slowest_ns))
 }
 
-/// Returns the medians over the cycles of one fault, with their confidence intervals or ranges.
-pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, _seed: u64) -> Vec<Metric> {
-    let median_of = |key: &Key, of: &dyn Fn(&FaultCycle) -> Option<f64>| {
-        median_metric(key, cycles.iter().filter_map(of).collect())
+/// Returns the metrics of one fault. Cycles that lack a value are skipped, and a metric's `n` counts the others.
+pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, clock: &Clock) -> Vec<Metric> {
+    let mut metrics = Vec::new();
+    let mut add = |key: &Key, value: fn(&FaultCycle) -> Option<u64>| {
+        metrics.extend(combine(key, clock, cycles.iter().filter_map(value)));
     };
-    let time = |key: &Key, of: &dyn Fn(&FaultCycle) -> Option<u64>| {
-        median_of(key, &|cycle| of(cycle).map(|time| time as f64))
-    };
-    let mut metrics = vec![
-        time(metric::UNAVAILABILITY_NS, &|cycle| Some(cycle.unavailability_ns)),
-        time(metric::FIRST_COMMIT_NS, &|cycle| cycle.first_commit_ns),
-        time(metric::RECOVERED_NS, &|cycle| cycle.recovered_ns),
-        time(metric::BACKLOG_DRAIN_NS, &|cycle| cycle.backlog_drain_ns),
-        time(metric::RESPONSE_NS_P99_BEFORE, &|cycle| Some(cycle.p99_before_ns)),
-        median_of(metric::FAILED_REQUESTS, &|cycle| Some(cycle.failed as f64)),
-        median_of(metric::NEW_VIEWS, &|cycle| Some(cycle.views as f64)),
-    ];
+
+    add(metric::UNAVAILABILITY_NS, |cycle| Some(cycle.unavailability_ns));
+    add(metric::FIRST_COMMIT_NS, |cycle| cycle.first_commit_ns);
+    add(metric::RECOVERED_NS, |cycle| cycle.recovered_ns);
+    add(metric::CAUGHT_UP_NS, |cycle| cycle.caught_up_ns);
+    add(metric::FAILED_REQUESTS, |cycle| Some(cycle.failed));
+    add(metric::NEW_VIEWS, |cycle| Some(cycle.views));
     if tolerated {
         // If the fault is not tolerated, this p99 would only reflect the fault's duration.
-        metrics.push(time(metric::RESPONSE_NS_P99_DURING, &|cycle| Some(cycle.p99_during_ns)));
+        add(metric::RESPONSE_NS_P99_DURING, |cycle| Some(cycle.p99_during_ns));
     }
-    metrics.extend(worst_outages(cycles));
-    metrics.retain(|metric| metric.value.is_finite());
+
+    if *clock == Clock::Real {
+        add(metric::BACKLOG_DRAIN_NS, |cycle| cycle.backlog_drain_ns);
+        add(metric::RESPONSE_NS_P99_BEFORE, |cycle| Some(cycle.p99_before_ns));
+        if cycles.len() >= MIN_CYCLES_FOR_P90 {
+            add(metric::UNAVAILABILITY_NS_P90, |cycle| Some(cycle.unavailability_ns));
+            add(&metric::UNAVAILABILITY_NS.with(Variant::Highest), |cycle| Some(cycle.unavailability_ns));
+        }
+    }
     metrics
 }
 
 /// Returns the outage metrics of reads, for runs whose other metrics describe writes.
-pub(crate) fn read_metrics(cycles: &[FaultCycle], _seed: u64) -> Vec<Metric> {
-    let median_of = |key: &Key, of: fn(&FaultCycle) -> u64| {
-        median_metric(key, cycles.iter().map(|cycle| of(cycle) as f64).collect())
-    };
-    let mut metrics = vec![
-        median_of(metric::READS_UNAVAILABILITY_NS, |cycle| cycle.unavailability_ns),
-        median_of(metric::READS_FAILED_REQUESTS, |cycle| cycle.failed),
-    ];
-    metrics.retain(|metric| metric.value.is_finite());
-    metrics
+pub(crate) fn read_metrics(cycles: &[FaultCycle], clock: &Clock) -> Vec<Metric> {
+    let outages = cycles.iter().map(|cycle| cycle.unavailability_ns);
+    let failed = cycles.iter().map(|cycle| cycle.failed);
+    [
+        combine(metric::READS_UNAVAILABILITY_NS, clock, outages),
+        combine(metric::READS_FAILED_REQUESTS, clock, failed),
+    ]
+    .concat()
 }
 
 /// The times at which other replicas took over from an affected leader. They count from the fault, and are `None`
@@ -277,67 +279,31 @@ pub(crate) struct Succession {
     pub new_leader_ns: Option<u64>,
 }
 
-/// Returns the medians of the observed succession times, with their confidence intervals or ranges.
-pub(crate) fn succession_metrics(seen: &[Succession], _seed: u64) -> Vec<Metric> {
-    let times = |of: fn(&Succession) -> Option<u64>| seen.iter().filter_map(of).map(|ns| ns as f64).collect();
-    let all = [
-        (metric::NEW_TERM_NS, times(|one| one.new_term_ns)),
-        (metric::NEW_LEADER_NS, times(|one| one.new_leader_ns)),
-    ];
-    let seen = all.into_iter().filter(|(_, times): &(_, Vec<f64>)| !times.is_empty());
-    seen.map(|(key, times)| median_metric(key, times)).collect()
+/// Returns the metrics of the succession times that were observed in real time.
+pub(crate) fn succession_metrics(seen: &[Succession]) -> Vec<Metric> {
+    [
+        combine(metric::NEW_TERM_NS, &Clock::Real, seen.iter().filter_map(|one| one.new_term_ns)),
+        combine(metric::NEW_LEADER_NS, &Clock::Real, seen.iter().filter_map(|one| one.new_leader_ns)),
+    ]
+    .concat()
 }
 
-/// Returns the median time to restart crashed replicas. For a library, that is the time to open and read their logs.
+/// Returns the time to restart crashed replicas in real time. For a library, that is the time to open and read their logs.
 pub(crate) fn restart_metric(crashes: &[FaultMarks]) -> Option<Metric> {
-    let times: Vec<f64> = crashes.iter().map(|marks| (marks.ended_ns - marks.end_ns) as f64).collect();
-    (!times.is_empty()).then(|| median_metric(metric::RESTART_NS, times))
-}
-
-/// Returns the median with its 95 % interval, or with its range if there are too few values for an interval.
-pub(super) fn median_metric(key: &Key, mut values: Vec<f64>) -> Metric {
-    let value = median(&values.iter().collect::<Vec<_>>());
-    let bounds = median_interval(&mut values).or(match values[..] {
-        [lowest, .., highest] => Some((lowest, highest)),
-        _ => None,
-    });
-    Metric::measured(key, value, bounds, values.len() as u64)
+    combine(metric::RESTART_NS, &Clock::Real, crashes.iter().map(|marks| marks.ended_ns - marks.end_ns)).pop()
 }
 
 /// Returns the longest time without an acknowledgement before a fault, in nanoseconds.
-pub(crate) fn longest_gap_before(trace: &[RequestEnd], marks: &FaultMarks) -> f64 {
+pub(crate) fn longest_gap_before(trace: &[RequestEnd], marks: &FaultMarks) -> u64 {
     let acks = CycleTrace::new(trace, marks).acks;
     let calm = &acks[..acks.partition_point(|&at| at < marks.fault_ns)];
-    calm.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0) as f64
-}
-
-/// Returns the 90th percentile and the maximum of the outages, or nothing if there are too few cycles.
-fn worst_outages(cycles: &[FaultCycle]) -> Vec<Metric> {
-    if cycles.len() < MIN_CYCLES_FOR_P90 {
-        return Vec::new();
-    }
-    let mut outages: Vec<u64> = cycles.iter().map(|cycle| cycle.unavailability_ns).collect();
-    outages.sort_unstable();
-    let of = |key: &Key, value: Option<u64>| {
-        let value = value.map_or(f64::NAN, |ns| ns as f64);
-        Metric::measured(key, value, None, cycles.len() as u64)
-    };
-    vec![
-        of(metric::UNAVAILABILITY_NS_P90, nearest_rank(&outages, 0.9)),
-        of(&metric::UNAVAILABILITY_NS.with(Variant::Highest), outages.last().copied()),
-    ]
+    calm.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
 }
 
 /// Returns the metrics of all faults in one list, each prefixed with its fault's name.
 pub fn fault_metrics_of_scenario(faults: &[FaultResult]) -> Vec<Metric> {
     let named = |fault: &FaultResult, metric: &Metric| Part::Episode(fault.fault.clone()).listed(metric);
     faults.iter().flat_map(|fault| fault.metrics.iter().map(move |metric| named(fault, metric))).collect()
-}
-
-/// Returns the median, or NaN if there are no values.
-pub(super) fn median(values: &[&f64]) -> f64 {
-    let mut values: Vec<f64> = values.iter().map(|&&value| value).collect();
-    stats::median(&mut values).unwrap_or(f64::NAN)
 }
 
 #[cfg(test)]
@@ -424,7 +390,7 @@ mod tests {
         let cycle = single_fault(&lost, &marks(true));
         assert_eq!((cycle.first_commit_ns, cycle.recovered_ns, cycle.backlog_drain_ns), (None, None, None));
         assert_eq!(cycle.unavailability_ns, 2_000 * MS);
-        let metrics = fault_metrics(&[cycle], true, 1);
+        let metrics = fault_metrics(&[cycle], true, &Clock::Real);
         assert!(metrics.iter().all(|metric| metric.key.name() != "first_commit_ns"));
     }
 
@@ -467,9 +433,16 @@ mod tests {
     fn medians_skip_missing_values_and_report_the_count() {
         let whole = single_fault(&trace(2_000..2_300), &marks(true));
         let never = FaultCycle { first_commit_ns: None, ..whole.clone() };
-        let metrics = fault_metrics(&[whole.clone(), never, whole], true, 1);
+        let metrics = fault_metrics(&[whole.clone(), never, whole], true, &Clock::Real);
         let first = metrics.iter().find(|metric| metric.key.name() == "first_commit_ns").unwrap();
         assert_eq!((first.n, first.value), (2, 300.5e6));
+    }
+
+    #[test]
+    fn an_untolerated_fault_has_no_p99_meanwhile() {
+        let metrics =
+            fault_metrics(&[single_fault(&trace(2_000..3_100), &marks(false))], false, &Clock::Real);
+        assert!(metrics.iter().all(|one| one.key != metric::RESPONSE_NS_P99_DURING));
     }
 
     #[test]
@@ -477,7 +450,7 @@ mod tests {
         let writes = trace(2_000..2_300);
         let reads = trace(0..0);
         let of = |ends: &[RequestEnd]| single_fault(ends, &marks(true));
-        let beside = read_metrics(&[of(&reads)], 1);
+        let beside = read_metrics(&[of(&reads)], &Clock::Real);
         let named: Vec<(&str, f64)> = beside.iter().map(|metric| (metric.key.name(), metric.value)).collect();
         assert_eq!(named, [("reads_unavailability_ns", 1e6), ("reads_failed_requests", 0.0)]);
         assert_eq!(of(&writes).unavailability_ns, 300 * MS + MS / 2);
@@ -486,7 +459,7 @@ mod tests {
     #[test]
     fn unobserved_successions_are_ignored() {
         let seen = |leader| Succession { new_term_ns: None, new_leader_ns: leader };
-        let metrics = succession_metrics(&[seen(Some(30)), seen(None), seen(Some(10)), seen(Some(20))], 1);
+        let metrics = succession_metrics(&[seen(Some(30)), seen(None), seen(Some(10)), seen(Some(20))]);
         let [leader] = &metrics[..] else { panic!("{metrics:?}") };
         assert_eq!((leader.key.name(), leader.value, leader.n), ("new_leader_ns", 20.0, 3));
     }

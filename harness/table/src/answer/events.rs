@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::metric::{self, Key, Variant};
+use consensus_bench_data::metric::{self, Combination, Key, Variant};
 use consensus_bench_data::results::{FaultResult, NumberKind, ScenarioResult};
 use consensus_bench_data::scenario::{Clock, Episode, EventKind, EventLoad, FaultKind, TIMELINE};
 use consensus_bench_data::summary::ON_TIME_DELAY_MS;
@@ -65,9 +65,8 @@ pub(super) fn answer(first: &ScenarioResult, load: &EventLoad, named: &NamedRows
         }
         _ => format!("{} under {rate}", counted(episodes.len(), noun)),
     };
-    notes.extend(
-        [repetitions_note(load, &episodes), tolerance_note(named), samples_note(named)].into_iter().flatten(),
-    );
+    let repetitions = repetitions_note(load, &episodes, &describe_combinations(&headings, &cases));
+    notes.extend([repetitions, tolerance_note(named), samples_note(named)].into_iter().flatten());
     notes.extend(timer_notes(named, &episodes));
     notes.extend(named.shown.iter().flat_map(|row| describe_timeline(row)));
     notes.extend(named.details(detailed_notes(named)));
@@ -242,39 +241,75 @@ fn describe_losses(named: &NamedRows, noun: &str) -> Vec<String> {
 
 /// States whether all requests during the events were served, and lists the exceptions of each row.
 fn describe_service(named: &NamedRows) -> Vec<String> {
-    let share = |row, fault| fault_number(row, fault, metric::AVAILABILITY_RATIO);
+    let mut has_share = false;
+    let mut lacks_some = false;
+    let mut lines = Vec::new();
+    for &row in &named.shown {
+        let mut shares = Vec::new();
+        let mut failures = Vec::new();
+        for fault in &row.faults {
+            let name = fault.fault.replace('_', " ");
+            let share = fault_number(row, fault, metric::AVAILABILITY_RATIO);
+            let failed: u64 = fault.cycles.iter().map(|cycle| cycle.failed).sum();
+            has_share |= share.is_some();
+            match share {
+                Some(share) if share.metric.value < 1.0 || !share.kind.is_value() => {
+                    shares.push(format!("{} in {name}", share.value_text()));
+                }
+                // A procedure has no share, and requests may also fail after a fault's end.
+                _ if failed > 0 => failures.push(format!("{failed} in {name}")),
+                _ => {}
+            }
+        }
+
+        if !shares.is_empty() {
+            lacks_some = true;
+            lines.push(format!("{} served only {}.", named.name(row), shares.join(", ")));
+        }
+        if !failures.is_empty() {
+            lines.push(format!("Requests to {} failed: {}.", named.name(row), failures.join(", ")));
+        }
+    }
+
     let what = if counts_time(&named.shown) {
         "of the time had commits".into()
     } else {
         format!("of the requests meanwhile were served within {}", format_timeouts(&named.shown))
     };
-    let mut lines = Vec::new();
-    for &row in &named.shown {
-        let exceptions = row.faults.iter().filter_map(|fault| {
-            let served = share(row, fault).filter(|served| served.metric.value < 1.0)?;
-            Some(format!("{} in {}", served.value_text(), fault.fault.replace('_', " ")))
-        });
-        let exceptions = exceptions.reduce(|all, one| format!("{all}, {one}"));
-        lines.extend(exceptions.map(|exceptions| format!("{} served only {exceptions}.", named.name(row))));
-    }
-    if named.shown.iter().any(|row| row.faults.iter().any(|fault| share(row, fault).is_some())) {
-        let except = if lines.is_empty() { "" } else { ", with these exceptions" };
-        lines.insert(0, format!("100 % {what}{except}."));
-    }
-    // A procedure has no share, because its length is no part of the scenario.
-    for &row in &named.shown {
-        let failures = row.faults.iter().filter(|fault| share(row, fault).is_none()).filter_map(|fault| {
-            let failed: u64 = fault.cycles.iter().map(|cycle| cycle.failed).sum();
-            (failed > 0).then(|| format!("{failed} in {}", fault.fault.replace('_', " ")))
-        });
-        let failures = failures.reduce(|all, one| format!("{all}, {one}"));
-        lines.extend(failures.map(|failures| format!("Requests to {} failed: {failures}.", named.name(row))));
+    if lacks_some {
+        lines.insert(0, format!("Not all {what}."));
+    } else if has_share && lines.is_empty() {
+        lines.push(format!("100 % {what}."));
     }
     lines
 }
 
-/// States how often the events were repeated, and how long the faults lasted.
-fn repetitions_note(load: &EventLoad, episodes: &[Episode]) -> Option<String> {
+/// Names the columns that are no medians, with what they are instead. The headings of extremes say that themselves.
+fn describe_combinations(headings: &[Heading], cases: &[Case]) -> Vec<String> {
+    let combination_of = |column: usize| {
+        cases.iter().find_map(|case| {
+            let quantity = case.cells[column].as_ref()?.quantity?;
+            Some(case.row.faults.iter().find_map(|fault| fault.metric(quantity))?.combination())
+        })
+    };
+
+    let mut phrases = Vec::new();
+    for (combination, words) in [
+        (Combination::Sum, "their sum"),
+        (Combination::ShareOfRequests, "of all their requests"),
+        (Combination::Maximum, "their maximum"),
+    ] {
+        let columns = (0..headings.len()).filter(|&column| combination_of(column) == Some(combination));
+        let names: Vec<&str> = columns.map(|column| headings[column].short.as_str()).collect();
+        if !names.is_empty() {
+            phrases.push(format!("{} ({words})", names.join(" and ")));
+        }
+    }
+    phrases
+}
+
+/// States how often the events were repeated, which columns are no medians, and how long the faults lasted.
+fn repetitions_note(load: &EventLoad, episodes: &[Episode], exceptions: &[String]) -> Option<String> {
     let range = |values: Vec<f64>| {
         let least = values.iter().copied().reduce(f64::min)?;
         let most = values.into_iter().reduce(f64::max)?;
@@ -284,7 +319,8 @@ fn repetitions_note(load: &EventLoad, episodes: &[Episode]) -> Option<String> {
     let unit = if load.clock == Clock::Real { "cycle" } else { "seed" };
     let values = match repeats.as_str() {
         "1" => format!("Each value is from one {unit}."),
-        _ => format!("Values are medians of {repeats} {unit}s."),
+        _ if exceptions.is_empty() => format!("Values are medians of {repeats} {unit}s."),
+        _ => format!("Values are medians of {repeats} {unit}s, except {}.", exceptions.join(", ")),
     };
     let lengths = episodes.iter().flat_map(Episode::faults).map(|event| event.for_s.unwrap_or(load.for_s));
     let lengths = range(lengths.collect()).map(|lengths| {

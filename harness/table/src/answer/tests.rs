@@ -7,8 +7,8 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{
     ExactCell, ExactResult, FaultCycle, FaultResult, GrowthFit, Metric, Places,
 };
-use consensus_bench_data::scenario::StorageConfig;
-use consensus_bench_run::measure::{fault_metrics, virtual_fault_metrics};
+use consensus_bench_data::scenario::{Clock, StorageConfig};
+use consensus_bench_run::measure::fault_metrics;
 
 use super::*;
 use crate::samples::{self, planned};
@@ -171,7 +171,7 @@ fn cycle(unavailable_ms: u64, back: bool) -> FaultCycle {
 
 fn fault(name: &str, tolerated: bool, cycles: Vec<FaultCycle>) -> FaultResult {
     FaultResult {
-        metrics: fault_metrics(&cycles, tolerated, 1),
+        metrics: fault_metrics(&cycles, tolerated, &Clock::Real),
         cycles,
         ..FaultResult::empty(name.into(), tolerated)
     }
@@ -193,6 +193,28 @@ fn many_cycles_show_the_distribution_of_outages() {
 }
 
 #[test]
+fn only_a_fault_without_failures_has_served_100_percent() {
+    let said = |served: f64, failed: u64| {
+        let cycles = [0, failed, 0].map(|failed| FaultCycle { failed, ..cycle(300, true) });
+        let mut fault = fault("crash_leader", true, cycles.into());
+        for key in [metric::AVAILABILITY_RATIO, metric::ON_TIME_RATIO] {
+            fault.metrics.push(Metric::measured(key, served, None, 3));
+        }
+        words(&[row_with_faults("fault_tolerance", vec![fault])], Extent::Whole)
+    };
+    assert!(said(1.0, 0).contains("100 % of the requests meanwhile"));
+
+    let nearly_all = said(0.9996, 1);
+    assert!(nearly_all.contains("served only 99.96 % in crash leader"), "{nearly_all}");
+    assert!(!nearly_all.contains("100 %"), "{nearly_all}");
+
+    // Stored results have the share of the median cycle.
+    let stored = said(1.0, 45);
+    assert!(stored.contains("failed: 45 in crash leader"), "{stored}");
+    assert!(!stored.contains("100 %"), "{stored}");
+}
+
+#[test]
 fn details_of_faults_have_every_time_and_what_exceeded_the_tolerance() {
     let faults = vec![
         fault("crash_leader", true, [430, 450, 520].map(|ms| cycle(ms, true)).into()),
@@ -209,8 +231,9 @@ fn details_of_faults_have_every_time_and_what_exceeded_the_tolerance() {
 fn details_of_virtual_faults_have_the_extremes_and_the_time_to_catch_up() {
     let cycles =
         Vec::from([300, 350, 401].map(|ms| FaultCycle { caught_up_ns: Some(7_000_000), ..cycle(ms, true) }));
+    let clock = Clock::Virtual { topology: "lan".into(), clients: 1 };
     let fault =
-        FaultResult { metrics: virtual_fault_metrics(&cycles, true), ..fault("crash_leader", true, cycles) };
+        FaultResult { metrics: fault_metrics(&cycles, true, &clock), ..fault("crash_leader", true, cycles) };
     let shown = words(&[row_with_faults("virtual_fault_tolerance", vec![fault])], Extent::Detailed);
     for expected in ["longest", "401 ms", "shortest", "300 ms", "caught up", "7.00 ms"] {
         assert!(shown.contains(expected), "{expected}: {shown}");

@@ -5,7 +5,7 @@ use consensus_bench_stats::FEWEST_FOR_MEDIAN;
 
 use super::{FEWEST_BEYOND, Number, NumberKind, TOO_FEW_SAMPLES};
 use crate::metric;
-use crate::results::declared::{Form, Kind};
+use crate::results::declared::{Combination, Form, Kind};
 use crate::results::headline::named;
 use crate::results::key::Variant;
 use crate::results::{Class, FaultCycle, FaultResult, Metric};
@@ -24,13 +24,21 @@ const FULL_OUTAGE_SHARE_TOLERATED: f64 = 0.95;
 const NOT_RECOVERED: &str = "the cluster did not recover before the fault ended";
 const NO_OUTAGE: &str = "gaps between commits are equally long without a fault";
 
+impl Metric {
+    /// Returns how this metric of an episode was combined over its cycles. Only a median has bounds, so a stored metric
+    /// with bounds is one, whatever its quantity declares.
+    pub fn combination(&self) -> Combination {
+        if self.lower.is_some() { Combination::Median } else { self.key.combination() }
+    }
+}
+
 impl FaultResult {
     /// Returns the metric with this name as a classified number.
     /// [`ScenarioResult::number`](crate::results::ScenarioResult::number) also takes the client's timeout into account.
     pub fn number(&self, name: impl AsRef<str>) -> Option<Number> {
         let metric = self.metric(name)?;
         let key = &metric.key;
-        let number = self.classify_median(metric);
+        let number = self.classify_spread(metric);
         let is_outage = key.quantity().kind == Kind::Outage;
         let ends_with_outage =
             key.quantity().kind == Kind::Recovery || key.has_quantity_of(metric::RESPONSE_NS_P99_DURING);
@@ -72,20 +80,17 @@ impl FaultResult {
         self.metric(metric::CHANGED_NS).is_some()
     }
 
-    /// Classifies a median over cycles. It has a 95 % interval, or a range if the cycles are few or are seeds.
-    fn classify_median(&self, metric: &Metric) -> Number {
+    /// Classifies a value over cycles. A median has a 95 % interval, or a range if the cycles are few or are seeds. A
+    /// share of requests has the range of its cycles.
+    fn classify_spread(&self, metric: &Metric) -> Number {
         let mut number = Number::unqualified(metric);
         let key = &metric.key;
         let end = |end| {
             let end = self.metric(key.with(end)).filter(|_| key.variant() == Variant::Plain);
             end.map(|end| end.value)
         };
-        let is_time = metric.unit == "ns" && key.quantity().form != Form::Floor;
-        let is_share = key == metric::AVAILABILITY_RATIO || key == metric::ON_TIME_RATIO;
-        let is_median = metric.lower.is_some() || is_time || is_share;
-        if let (Class::Exact, Some(lowest), Some(highest)) =
-            (metric.class, end(Variant::Lowest), end(Variant::Highest))
-        {
+        let is_median = metric.combination() == Combination::Median && key.quantity().form != Form::Floor;
+        if let (Some(lowest), Some(highest)) = (end(Variant::Lowest), end(Variant::Highest)) {
             number.kind = NumberKind::Range;
             number.metric.lower = Some(lowest);
             number.metric.upper = Some(highest);

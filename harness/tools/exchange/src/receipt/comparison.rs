@@ -243,7 +243,9 @@ fn is_absent_from_old_receipts(name: &str) -> bool {
         metric::BUSIEST_CORE_SHARE,
         metric::BUSIEST_DISK_SHARE,
     ];
-    newer.iter().any(|known| key.has_quantity_of(known))
+    // Only some medians of seeds had their extremes.
+    let is_extreme = matches!(key.variant(), metric::Variant::Lowest | metric::Variant::Highest);
+    is_extreme || newer.iter().any(|known| key.has_quantity_of(known))
 }
 
 /// Returns the two entries if they may be compared, and otherwise the resulting finding. Only this function decides
