@@ -76,6 +76,7 @@ pub(crate) fn describe_beyond_tolerance(row: &ScenarioResult, fault: &FaultResul
     let acknowledged: u64 = fault.cycles.iter().map(|cycle| cycle.acknowledged_during).sum();
     let has_reads_apart = fault.metric(metric::READS_UNAVAILABILITY_NS).is_some();
     let became = match acknowledged {
+        0 if fault.lost > 0 => "no write that it acknowledged in that time survived".into(),
         0 if has_reads_apart => "it stopped, and acknowledged no write until the fault ended".into(),
         0 => "it stopped, and acknowledged nothing until the fault ended".into(),
         _ if !row.safety.violations.is_empty() => {

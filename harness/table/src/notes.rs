@@ -91,9 +91,6 @@ fn row_details(row: &ScenarioResult) -> Vec<String> {
     if verdict.broke_promise() || verdict.source().is_some() {
         notes.push(verdict.to_string());
     }
-    if verdict.is_documented_loss() && row.outcome != Outcome::Unsafe {
-        notes.push("its outages and response times count the lost writes as served".into());
-    }
     notes.extend(row.safety.registers.iter().map(describe_linearizability));
     notes
 }

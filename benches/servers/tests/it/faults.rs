@@ -13,7 +13,7 @@ use consensus_bench_run::settle::job_of;
 use protocol_core::Protocol;
 use protocol_live::Server;
 
-use crate::mock::{Mock, Slip};
+use crate::mock::{DISCARDED, Mock, Slip};
 
 fn load(rate: u32, seconds: f64) -> String {
     format!(
@@ -100,6 +100,21 @@ fn register_guarantee_depends_on_acknowledgement_durability() {
 pub const LEADER_KILLED: &str = "[[scenario]]\nname = \"faults\"\nstorage = \"wal\"\nnetwork = { kind = \"tcp\" }\n\
     [scenario.measure]\nkind = \"fault_tolerance\"\nrate_per_s = 200\nbefore_s = 0.5\nfor_s = 1\n\
     after_s = 0.5\ncycles = 1\n[[scenario.measure.fault]]\nkind = \"crash\"\ntarget = \"leader\"\n";
+
+#[test]
+fn writes_that_are_lost_later_are_no_service() {
+    let scenario = "[[scenario]]\nname = 'faults'\nstorage = 'wal'\narrivals = 'constant'\ntimeout_ms = 8000\n\
+        network = { kind = 'tcp' }\nmeasure = { kind = 'fault_tolerance', rate_per_s = 100, before_s = 0.5, for_s = 6, \
+        after_s = 0.5, cycles = 1, fault = [{ kind = 'crash', target = 'follower' }] }";
+    let result = run(Mock::ordering(Slip::Discards), scenario);
+    assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
+    let value = |name: &str| result.metric(format!("crash_follower_{name}")).unwrap().value;
+
+    // The discarded commands are those of two of the fault's six seconds.
+    assert_eq!(value("commands_lost"), DISCARDED.count() as f64);
+    assert!(value("unavailability_ns") > 1e9, "{}", value("unavailability_ns"));
+    assert!(value("availability_ratio") < 0.75, "{}", value("availability_ratio"));
+}
 
 #[test]
 fn a_killed_leader_is_replaced_without_a_loss() {

@@ -68,7 +68,9 @@ fn redis_partition_loss_is_documented_and_metrics_are_kept() {
     let jobs = jobs_of(&suite, &scenario::parse("test", &cut).unwrap(), Limits::default()).unwrap();
     let result = jobs[0].run_sleeping(tempfile::tempdir().unwrap().path(), &Progress::default());
     assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
-    assert!(result.metric("cut_leader_unavailability_ns").is_some());
+    // The old master answers throughout, but no write survives until the sentinels have noticed the cut.
+    let outage_ns = result.metric("cut_leader_unavailability_ns").unwrap().value;
+    assert!(outage_ns >= 1e9, "{outage_ns}");
     assert!(result.safety.lost > 0 && verdict_of(&result).is_documented_loss(), "{:?}", result.safety);
 }
 

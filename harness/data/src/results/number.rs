@@ -7,6 +7,7 @@
 mod backlog;
 mod faults;
 mod gaps;
+mod losses;
 mod ramps;
 #[cfg(test)]
 mod tests;
@@ -358,14 +359,17 @@ impl ScenarioResult {
         backlog_grew: bool,
     ) -> Number {
         let key = &metric.key;
-        let of_fault = match key.part() {
+        let fault = match key.part() {
             Part::Episode(name) => self.faults.iter().find(|fault| fault.fault == *name),
             _ => None,
         };
-        let of_fault = of_fault.and_then(|fault| fault.number(key.at(Part::Whole)));
+        let of_fault = fault.and_then(|fault| fault.number(key.at(Part::Whole)));
         let mut number = of_fault.unwrap_or_else(|| self.classify_by_load(metric));
         number.metric.key.clone_from(key);
         number = self.with_disturbance(number);
+        if fault.is_some_and(|fault| self.has_unidentified_losses(fault)) {
+            number = number.despite_losses(metric.value);
+        }
         number.recurs = number.kind.is_value() && self.outage_recurs(key);
         const NO_PAUSE: &str = "no pause recurred at one place beyond the machine's noise";
         match self.record.pause_below_ns {

@@ -14,6 +14,7 @@ use super::availability::{Served, served};
 use super::cause::unrecovered_ns;
 use super::cycle::ObservedCycle;
 use super::error::EventError;
+use super::requests::ClusterRequests;
 use super::tolerance::Tolerance;
 use crate::measure::{
     FaultMarks, disk_metrics, fault_cycle, fault_metrics, longest_gap_before, longest_outage, p99_ns,
@@ -55,6 +56,8 @@ pub(super) struct EvaluatedCycles {
     pub(super) all: Vec<EvaluatedCycle>,
     /// The counters of each simulated cluster from its start, with the part of its traffic to replicas that were down.
     pub(super) work: Vec<(Counters, Traffic)>,
+    /// The number of lost writes of each cluster whose logs can show them.
+    lost: Vec<u64>,
 }
 
 /// The results of one cluster.
@@ -69,40 +72,46 @@ impl EvaluatedCycles {
     pub(super) fn new(
         tolerance: &Tolerance,
         seen: Vec<ObservedCycle>,
-        trace: Trace,
+        requests: &ClusterRequests,
         seed: Option<u64>,
     ) -> EvaluatedCycles {
         let result_of = |ends: &[RequestEnd], seen: &ObservedCycle| {
             let found = fault_cycle(ends, &seen.marks, &seen.periods);
             FaultCycle { seed, caught_up_ns: seen.caught_up_ns, ..found }
         };
-        let has_reads_apart = tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty();
-        let (ends, reads) =
-            if has_reads_apart { (trace.writes, Some(trace.reads)) } else { (trace.together(), None) };
+        let reads = &requests.answers.reads;
+        let has_reads_apart = tolerance.writes && !tolerance.leaderless && !reads.is_empty();
+        let main_ends = |trace: Trace| if has_reads_apart { trace.writes } else { trace.together() };
+        let answers = main_ends(requests.answers.clone());
+
         let has_faults = tolerance.episode.faults().next().is_some();
         let evaluate = |seen: ObservedCycle| {
             let marks = &seen.marks;
+            let ends = main_ends(requests.served_since(marks.fault_ns));
             let unrecovered =
                 || unrecovered_ns(&ends, longest_outage(&ends, marks), &seen.record, seen.zero_ns);
             EvaluatedCycle {
                 result: result_of(&ends, &seen),
-                of_reads: reads.as_ref().map(|reads| result_of(reads, &seen)),
+                of_reads: if has_reads_apart { Some(result_of(reads, &seen)) } else { None },
                 gap_before_ns: longest_gap_before(&ends, marks),
                 served: has_faults.then(|| served(&ends, marks, &seen.periods.during)).flatten(),
                 p99_after_ns: p99_after(&ends, marks),
                 // For a single fault, the other metrics already show whether the cluster recovered.
                 unrecovered_ns: tolerance.episode.is_timeline().then(unrecovered).flatten(),
-                is_overloaded: is_overloaded(&ends, marks),
+                // A cluster that answers in time keeps up, whatever it loses later.
+                is_overloaded: is_overloaded(&answers, marks),
                 seen,
             }
         };
-        EvaluatedCycles { all: seen.into_iter().map(evaluate).collect(), work: Vec::new() }
+        let all = seen.into_iter().map(evaluate).collect();
+        EvaluatedCycles { all, work: Vec::new(), lost: Vec::from_iter(requests.lost_count()) }
     }
 
     /// Adds the cycles of another cluster.
     pub(super) fn include(&mut self, other: EvaluatedCycles) {
         self.all.extend(other.all);
         self.work.extend(other.work);
+        self.lost.extend(other.lost);
         if !self.is_tolerated() {
             // Only the periods beyond tolerance matter in this case, and some cycles may have none.
             let tolerated = self.all.iter_mut().filter(|cycle| cycle.seen.marks.tolerated);
@@ -136,6 +145,7 @@ impl EvaluatedCycles {
         metrics.extend(read_metrics(&self.each(|cycle| cycle.of_reads.clone()), clock));
         metrics.extend(combine(metric::UNRECOVERED_NS, clock, self.each(|cycle| cycle.unrecovered_ns)));
 
+        metrics.extend(combine(metric::COMMANDS_LOST, clock, self.lost.iter().copied()));
         let served = self.each(|cycle| cycle.served);
         metrics.extend(combine(metric::AVAILABILITY_RATIO, clock, served.iter().map(|one| one.available)));
         metrics.extend(combine(metric::ON_TIME_RATIO, clock, served.iter().map(|one| one.on_time)));

@@ -20,6 +20,7 @@ mod quorum;
 mod reach;
 mod real_load;
 mod real_time;
+mod requests;
 mod timeline;
 mod tolerance;
 mod virtual_load;

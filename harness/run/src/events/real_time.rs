@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::files::{file_name, write_atomically};
 use consensus_bench_data::results::{FsyncCalibration, Safety, allows_loss, is_only_loss};
 use consensus_bench_data::scenario::{DiskTrouble, Episode, Scenario};
-use consensus_bench_load::generator::RequestTracker;
+use consensus_bench_load::generator::{RequestTracker, SentRequest};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::ledger::RequestEnd;
 use consensus_bench_load::progress::Progress;
@@ -28,6 +28,7 @@ use super::loaded_cluster::{LoadedCluster, ReadProbe, WatchConfig};
 use super::procedures::state_transfer_time;
 use super::quorum::false_acknowledgements;
 use super::real_load::{EndingLoad, under_load};
+use super::requests::{ClusterRequests, lost_writes};
 use super::tolerance::Tolerance;
 use crate::Stage;
 use crate::control::{live_leader, max_delivered};
@@ -162,13 +163,39 @@ pub(super) fn finish(
     let mut safety = of_logs.map_err(with_violations)?;
     safety.registers = of_clients.registers;
     safety.violations.splice(..0, of_clients.violations);
-    let cluster_trace =
-        ClusterTrace { cycles: seen.len(), states, requests: load.trace.clone().together(), waited_share };
-    let evaluated = EvaluatedCycles::new(tolerance, seen, load.trace, None);
+
+    let lost = find_lost_writes(&stage, &load.sent, &safety).map_err(|error| error.or_violations(&safety))?;
+    let requests = ClusterRequests::new(job, load.trace, lost);
+    let served = requests.served_since(0).together();
+    let cluster_trace = ClusterTrace { cycles: seen.len(), states, requests: served, waited_share };
+    let evaluated = EvaluatedCycles::new(tolerance, seen, &requests, None);
     if let Some(error) = stage.replica_stopped() {
         return Err(EventError::from(error).or_violations(&safety));
     }
     Ok((ClusterRun { evaluated, safety }, cluster_trace))
+}
+
+/// Returns the writes that the safety check has counted as lost. The logs are read again only if there are any.
+fn find_lost_writes(
+    stage: &Stage,
+    sent: &[SentRequest],
+    safety: &Safety,
+) -> Result<Vec<SentRequest>, EventError> {
+    if safety.lost == 0 {
+        return Ok(Vec::new());
+    }
+    let (_, logs) = read_logs(stage)?;
+    Ok(lost_writes(sent, &logs))
+}
+
+fn read_logs(stage: &Stage) -> Result<(Observation, Vec<(ReplicaId, AppliedLog)>), RunError> {
+    let cluster = stage.cluster().clone();
+    let limits = stage.limits();
+    stage.call(
+        "safety check",
+        limits.settle + limits.grace,
+        async move { (cluster.observe(), cluster.audit()) },
+    )
 }
 
 /// Returns whether the episode has link faults that a server's nodes could evade by talking past the proxy.
@@ -222,10 +249,7 @@ fn check_logs(
 fn check_allowing_loss(stage: &Stage, claims: Claims) -> Result<Safety, RunError> {
     let mut early = None;
     if has_settled_below(stage, claims.acknowledged.len())? {
-        let cluster = stage.cluster().clone();
-        let limits = stage.limits();
-        let reading = async move { (cluster.observe(), cluster.audit()) };
-        let (now, logs) = stage.call("safety check", limits.settle + limits.grace, reading)?;
+        let (now, logs) = read_logs(stage)?;
         early = Some(safety::check(&logs, &now, &claims)).filter(is_only_loss);
     }
     let mut found = early.map_or_else(|| stage.check_load(claims, 0), Ok)?;

@@ -19,6 +19,7 @@ use super::judged::{ClusterRun, EvaluatedCycles};
 use super::links::HealMode;
 use super::loaded_cluster::{LoadedCluster, WatchConfig};
 use super::quorum::false_acknowledgements;
+use super::requests::{ClusterRequests, lost_writes};
 use super::tolerance::Tolerance;
 use super::virtual_load::VirtualLoad;
 use crate::control::max_delivered;
@@ -121,7 +122,9 @@ impl<'a> SimulatedEpisode<'a> {
         let mut safety = load.end().map_err(|error| EventError::from(error).or_violations(&found))?;
         safety.violations.splice(..0, found.violations);
         self.events += load.clients.simulation.events();
-        let mut evaluated = EvaluatedCycles::new(self.tolerance, vec![seen], load.trace(), Some(seed));
+        let lost = if safety.lost > 0 { lost_writes(&load.sent, &load.audit()?) } else { Vec::new() };
+        let requests = ClusterRequests::new(job, load.trace(), lost);
+        let mut evaluated = EvaluatedCycles::new(self.tolerance, vec![seen], &requests, Some(seed));
         let to_down = Traffic {
             messages: to_down.messages - at_launch.messages,
             bytes: to_down.bytes - at_launch.bytes,

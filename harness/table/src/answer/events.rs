@@ -85,6 +85,9 @@ fn columns(noun: &str, named: &NamedRows) -> Vec<EventColumn> {
         columns.push(number("p90", "p90 of the outages", metric::UNAVAILABILITY_NS_P90));
         columns.push(number("longest", "longest outage", &metric::UNAVAILABILITY_NS.with(Variant::Highest)));
     }
+    if named.is_detailed() || faults().any(|fault| fault.lost > 0) {
+        columns.push(number("lost", "acknowledged writes that were lost", metric::COMMANDS_LOST));
+    }
     columns.push(number("p99", &format!("p99 during the {noun}"), metric::RESPONSE_NS_P99_DURING));
     columns.push(column("rate", &format!("commits per second during the {noun}"), rate_during));
     columns.push(column("the replica", "what the replica with that disk did", |_, fault| {

@@ -4,6 +4,7 @@
 mod node;
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -46,7 +47,12 @@ pub enum Slip {
     ReadsStale,
     /// Reads are stale as with `ReadsStale`, but the server only guarantees that one node has an acknowledged command.
     PromisesLittle,
+    /// The server guarantees as little, and acknowledges the [`DISCARDED`] commands without storing them.
+    Discards,
 }
+
+/// The ids of the commands that [`Slip::Discards`] loses.
+pub const DISCARDED: Range<u64> = 300..500;
 
 /// The mock server with its defect.
 pub struct Mock(pub Slip);
@@ -78,7 +84,7 @@ impl Service for Mock {
             largest_payload_bytes: None,
             commit_means: "written to the one log",
             worth: match self.0 {
-                Slip::PromisesLittle => Worth::OneNode,
+                Slip::PromisesLittle | Slip::Discards => Worth::OneNode,
                 // All nodes write to one log, which outlives each of them.
                 _ => Worth::MemoryOfMajority,
             },
@@ -176,6 +182,7 @@ impl Client for Connection {
         let CommandId(id) = command.id();
         let key = match operation {
             Operation::Append if self.slip == Slip::LosesOneIn10000 && id % 10_000 == 5_000 => return Ok(0),
+            Operation::Append if self.slip == Slip::Discards && DISCARDED.contains(&id) => return Ok(0),
             Operation::Append if self.slip == Slip::GetsFull && id >= 100 => {
                 return Err(Failure::Unknown("write: no space left on device".into()));
             }

@@ -139,6 +139,35 @@ fn commit_rate_is_zero_only_during_an_outage() {
 }
 
 #[test]
+fn service_that_may_include_lost_writes_is_a_bound() {
+    let shown = |counted: Option<f64>| {
+        let mut fault = FaultResult { lost: 390, ..fault(&[85]) };
+        fault.metrics.push(Metric::measured(metric::AVAILABILITY_RATIO, 0.9977, None, 1));
+        fault.metrics.extend(counted.map(|lost| Metric::measured(metric::COMMANDS_LOST, lost, None, 1)));
+        let part = Part::Episode(fault.fault.clone());
+        let metrics = fault.metrics.iter().map(|metric| part.listed(metric)).collect();
+        let row = ScenarioResult { metrics, faults: vec![fault], ..row() };
+        [metric::UNAVAILABILITY_NS, metric::AVAILABILITY_RATIO]
+            .map(|key| row.number(key.at(part.clone())).unwrap().value_text())
+    };
+    assert_eq!(shown(None), ["≥ 85.0 ms", "< 99.77 %"]);
+    assert_eq!(shown(Some(390.0)), ["85.0 ms", "99.77 %"]);
+}
+
+#[test]
+fn stale_reads_make_an_outage_a_bound_only_where_writes_may_be_lost() {
+    let kind = |promise: &str| {
+        let fault = fault(&[85]);
+        let outage = Part::Episode(fault.fault.clone()).listed(&fault.metrics[0]);
+        let mut row = ScenarioResult { promise: promise.into(), faults: vec![fault], ..row() };
+        row.safety.registers = Some(crate::results::RegisterCheck { violated_keys: 1, ..Default::default() });
+        row.number_of(&outage).kind
+    };
+    assert_eq!(kind("registers whose latest write is on one node"), NumberKind::AtLeast);
+    assert_eq!(kind("registers that converge"), NumberKind::Range);
+}
+
+#[test]
 fn a_percentile_needs_samples_beyond_it() {
     let kind =
         |name: &str, n| Number::of(&Metric::measured(&Key::parse(name), 164e6, Some((5.9e6, 195e6)), n)).kind;

@@ -225,6 +225,7 @@ fn is_absent_from_old_receipts(name: &str) -> bool {
     let newer = [
         metric::AVAILABILITY_RATIO,
         metric::ON_TIME_RATIO,
+        metric::COMMANDS_LOST,
         metric::BEST_PER_S,
         metric::CPU_CLUSTER_SHARE,
         metric::WRITE_LATENCY_NS_P50,
