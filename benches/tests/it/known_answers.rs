@@ -187,6 +187,22 @@ fn the_floor_is_refused_for_faults() {
 }
 
 #[test]
+fn every_planted_answer_holds_in_virtual_time() {
+    let output = Place::new().run("calibrate accuracy virtual");
+    let said = text(&output.stdout);
+
+    assert_eq!(output.status.code(), Some(0), "{said}{}", text(&output.stderr));
+    assert!(said.ends_with(" hold, 0 marked, 0 wrong\n"), "{said}");
+}
+
+#[test]
+fn a_filter_that_selects_no_experiment_is_refused() {
+    assert!(
+        Place::new().refuses("calibrate accuracy virtual/exact/server", 2).contains("CLOCK/RUNNER/SYSTEM")
+    );
+}
+
+#[test]
 fn a_value_that_can_not_be_planted_is_refused_before_anything_runs() {
     assert!(Place::new().refuses("calibrate accuracy --set tail_percent=1", 2).contains("from 2 to 45"));
 }

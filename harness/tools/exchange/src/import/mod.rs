@@ -96,7 +96,7 @@ const NEGLIGIBLE_SHARE: f64 = 0.1;
 
 impl ImportedRow {
     /// Returns whether a percentile is only a lower bound, because requests without an answer would have raised it.
-    fn is_bound(&self, percent: f64) -> bool {
+    pub fn is_bound(&self, percent: f64) -> bool {
         match (self.answered, self.success) {
             (Some(answered), _) => 100.0 * answered < percent,
             // A row without any success has the times of the failures themselves.
