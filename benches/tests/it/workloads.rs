@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use consensus_bench_data::exact_values::ExactValues;
-use consensus_bench_run::workloads::{CodePath, HELD_HEAP_TOLERANCE, Workload, WorkloadOutcome};
+use consensus_bench_run::workloads::{CodePath, Workload, WorkloadOutcome};
 use consensus_bench_suite::suite;
 
 use crate::place::Place;
@@ -24,7 +24,7 @@ fn lacking(protocol: &str) -> String {
             WorkloadOutcome::Measured(costs) => {
                 for (metric, value) in costs.counts {
                     let known = committed.get(&row, &metric).unwrap_or(0.0);
-                    let tolerance = if metric == "held_heap_bytes" { HELD_HEAP_TOLERANCE } else { 0.0 };
+                    let tolerance = if metric == "held_heap_bytes" { 0.02 } else { 0.0 };
                     assert!((value - known).abs() <= tolerance * known, "{row} {metric}: {known} → {value}");
                 }
             }

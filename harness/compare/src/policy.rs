@@ -23,7 +23,7 @@ use consensus_bench_command::exit_codes;
 use consensus_bench_data::metric::{Form, HELD_HEAP_BYTES, Key, Quantity};
 use consensus_bench_data::text;
 use consensus_bench_process::exit::EXIT_USAGE;
-use consensus_bench_run::workloads::{CodePath, HELD_HEAP_TOLERANCE};
+use consensus_bench_run::workloads::CodePath;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -358,7 +358,9 @@ impl Policy {
         let own = quantity.map(|one| one.tolerance).filter(|own| *own > 0.0);
         let tolerance = match tier {
             Tier::Safety | Tier::Targets => 0.0,
-            Tier::Exact if metric == HELD_HEAP_BYTES.name() => self.exact.tolerance.max(HELD_HEAP_TOLERANCE),
+            Tier::Exact if metric == HELD_HEAP_BYTES.name() => {
+                self.exact.tolerance.max(HELD_HEAP_BYTES.quantity().tolerance)
+            }
             Tier::Exact => self.exact.tolerance,
             Tier::Instructions => self.instructions.tolerance,
             Tier::Paired => own.unwrap_or(self.paired.tolerance),

@@ -18,7 +18,7 @@ pub mod turns;
 mod verdicts;
 pub mod workloads;
 
-pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, NamedBlocks, PAIRED_METRICS, pairs_of};
+pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, NamedBlocks, pairs_of};
 pub use decision::{PairedResult, RoundReadings, decide_fresh, replay};
 pub use plan::{ComparisonLoad, PairedComparison, SamplingPlan, SamplingPolicy, Start};
 pub use quantity::BlockQuantity;

@@ -9,10 +9,11 @@ pub mod files;
 pub mod machine;
 /// The keys of metrics.
 pub mod metric {
-    pub use crate::results::declared::{Combination, Form, Kind, Quantity};
+    pub use crate::results::declared::{Area, Combination, Form, Kind, Quantity};
     pub use crate::results::exact::{growth_key, part_of};
     pub use crate::results::key::{Key, Part, Variant};
     pub use crate::results::metrics::*;
+    pub use crate::results::window::{Formula, Per, TimeBase, Window};
 }
 pub mod quantity;
 pub mod results;

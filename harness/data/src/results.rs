@@ -24,6 +24,7 @@ mod topic;
 mod trial;
 mod verdict;
 mod waits;
+pub(crate) mod window;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

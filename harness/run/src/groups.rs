@@ -275,10 +275,11 @@ impl<'a> Groups<'a> {
             STEP_TIMEOUT,
             run_busy_and_idle(self.loops.clone(), self.job.scenario.clients),
         )??;
+        let timeout = self.job.scenario.timeout();
         metrics.extend(
             [
-                percentiles([metric::BUSY_RESPONSE_NS_P50, metric::BUSY_RESPONSE_NS_P99], &busy),
-                percentiles([metric::IDLE_RESPONSE_NS_P50, metric::IDLE_RESPONSE_NS_P99], &idle),
+                percentiles([metric::BUSY_RESPONSE_NS_P50, metric::BUSY_RESPONSE_NS_P99], &busy, timeout),
+                percentiles([metric::IDLE_RESPONSE_NS_P50, metric::IDLE_RESPONSE_NS_P99], &idle, timeout),
             ]
             .concat(),
         );
@@ -392,9 +393,16 @@ async fn run_busy_and_idle(
 }
 
 /// Returns the median and the 99th percentile.
-fn percentiles([p50, p99]: [&Key; 2], requests: &Tally<Histogram<u64>>) -> Vec<Metric> {
+fn percentiles([p50, p99]: [&Key; 2], requests: &Tally<Histogram<u64>>, timeout: Duration) -> Vec<Metric> {
+    // The histogram rounds up, but no request waits beyond the time-out.
+    let timeout_ns = timeout.as_nanos() as f64;
     let at = |(key, quantile)| {
-        Metric::measured(key, requests.response.quantile(quantile), None, requests.counts.due)
+        Metric::measured(
+            key,
+            requests.response.quantile(quantile).clamp(0.0, timeout_ns),
+            None,
+            requests.counts.due,
+        )
     };
     [(p50, 0.5), (p99, 0.99)].into_iter().map(at).filter(|metric| metric.value.is_finite()).collect()
 }

@@ -52,6 +52,11 @@ impl Column {
         Column::headed(key.quantity().head, key)
     }
 
+    /// Creates a column for a metric, in a table whose caption gives the context.
+    pub(crate) fn below_caption(key: &Key) -> Column {
+        Column::headed(key.quantity().column, key)
+    }
+
     /// Creates a column for a metric, with another heading.
     pub(crate) fn headed(head: impl Into<String>, key: &Key) -> Column {
         let key = key.clone();

@@ -1,7 +1,7 @@
 //! The changes of counts that a policy tolerates. A tolerance that a user states applies just as it is written.
 
 use crate::counts::CountRule;
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Quantity};
 use consensus_bench_data::results::Better;
 use consensus_bench_run::workloads::CodePath;
 
@@ -12,24 +12,6 @@ use crate::verdict::Tier;
 /// The shipped tolerances of counts and of instructions.
 const COUNT_TOLERANCE: f64 = 0.02;
 const INSTRUCTIONS_TOLERANCE: f64 = 0.0075;
-/// The change of a whole workload that is too small to matter. A log line on a rare path stays below it.
-const SLACK: [(&Key, f64); 12] = [
-    (metric::TOTAL_MESSAGES, 4.0),
-    (metric::TOTAL_SENT_BYTES, 1_024.0),
-    (metric::TOTAL_FLUSHES, 2.0),
-    (metric::TOTAL_LOG_WRITES, 4.0),
-    (metric::TOTAL_LOGGED_BYTES, 1_024.0),
-    (metric::TOTAL_SIGNATURES, 4.0),
-    (metric::TOTAL_SIGNATURE_CHECKS, 4.0),
-    // For each second of a long fault, in which a rare path such as an election runs again and again.
-    (metric::TOTAL_ALLOCATIONS, 64.0),
-    // For each replica, so that a new field for each peer does not block in a large cluster.
-    (metric::HELD_HEAP_BYTES, 4_096.0),
-    // A script looks at a replica only every 64 ms.
-    (metric::CATCH_UP_NS_MEAN, 64e6),
-    (metric::DETECTION_NS, 64e6),
-    (metric::TOTAL_INSTRUCTIONS, 50_000.0),
-];
 
 impl Policy {
     /// Returns whether the file, one of its rules or a program has chosen a count's tolerance.
@@ -55,15 +37,14 @@ impl Policy {
 
     /// Returns the rule for a count that is compared with the base's.
     pub(crate) fn count_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
-        let slack =
-            SLACK.iter().find(|(key, _)| key.name() == metric && !self.states_tolerance(tier, row, metric));
+        let declared = Quantity::named(metric).filter(|_| !self.states_tolerance(tier, row, metric));
         let tolerance = self.ruling(tier, row, metric).tolerance;
         let times = match CodePath::named(split_row(row).0) {
             Some(path) if metric == metric::HELD_HEAP_BYTES.name() => path.replicas(),
             Some(path) if metric == metric::TOTAL_ALLOCATIONS.name() => path.fault_seconds().unwrap_or(1),
             _ => 1,
         };
-        CountRule { better, tolerance, slack: slack.map_or(0.0, |(_, slack)| times as f64 * slack) }
+        CountRule { better, tolerance, slack: declared.map_or(0.0, |quantity| times as f64 * quantity.slack) }
     }
 
     /// Returns the rule for the instructions of a workload. If the sides behave differently, the instructions follow the

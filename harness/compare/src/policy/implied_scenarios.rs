@@ -1,10 +1,11 @@
 //! Adds the built-in scenarios that a policy relies on without listing them. A rule for them would otherwise guard nothing.
 
 use consensus_bench_data::metric::{self, Key, Quantity};
-use consensus_bench_run::workloads::{COUNTS, PATHS};
+use consensus_bench_run::workloads::PATHS;
 
 use super::{Policy, PolicyRule, matches_pattern};
 use crate::benchmark::split_row;
+use crate::timings::BlockQuantity;
 use crate::verdict::Tier;
 
 const COUNTABLE: [&str; 10] = [
@@ -20,18 +21,6 @@ const COUNTABLE: [&str; 10] = [
     "virtual_absence",
 ];
 const SEEDED_SCENARIO: &str = "wan";
-/// The metrics that a pattern is more likely meant for than for the counts of a scenario.
-const OF_OTHER_TIERS: [&Key; 9] = [
-    metric::INSTRUCTIONS_PER_COMMIT,
-    metric::TOTAL_INSTRUCTIONS,
-    metric::CPU_NS_PER_COMMIT,
-    metric::TOTAL_CPU_NS,
-    metric::THROUGHPUT_PER_S,
-    metric::RESPONSE_NS_P50,
-    metric::LONGEST_PAUSE_NS,
-    metric::AGED_NS_PER_COMMIT,
-    metric::SETTLED_HEAP_BYTES,
-];
 
 /// Adds the scenarios without which a rule or the file's seeds would have no effect. `states` returns whether the
 /// file's table `[exact]` has a key.
@@ -48,13 +37,21 @@ pub(super) fn add_to(policy: &mut Policy, states: impl Fn(&str) -> bool) {
 /// Returns whether a rule is about the counts of this scenario, and about none of a workload.
 fn needs(rule: &PolicyRule, scenario: &str) -> bool {
     let is_of_workloads = PATHS.iter().any(|path| matches_pattern(&rule.scenario, path.name))
-        && COUNTS.iter().any(|key| matches_pattern(&rule.metric, key.name()));
+        && metric::WORKLOAD_COUNTS.iter().any(|key| matches_pattern(&rule.metric, key.name()));
     // A scenario's metrics begin with their place, so no bare name matches them.
     let names_only_counts = Quantity::named(&rule.metric).is_none()
-        && !OF_OTHER_TIERS.iter().any(|key| matches_pattern(&rule.metric, key.name()));
+        && !of_other_tiers().any(|key| matches_pattern(&rule.metric, key.name()));
     let is_of_counts =
         rule.tier.map_or(rule.scenario != "*" || names_only_counts, |tier| tier == Tier::Exact);
     is_of_counts && !is_of_workloads && matches_pattern(split_row(&rule.scenario).0, scenario)
+}
+
+/// Returns the metrics that a pattern is more likely meant for than for the counts of a scenario: those that every comparison
+/// times, and the instructions.
+fn of_other_tiers() -> impl Iterator<Item = &'static Key> {
+    let timed = BlockQuantity::LOAD_QUANTITIES.into_iter().chain(BlockQuantity::LIFE_QUANTITIES);
+    let instructions = [metric::INSTRUCTIONS_PER_COMMIT, metric::TOTAL_INSTRUCTIONS];
+    timed.chain([BlockQuantity::WORKLOAD_CPU]).map(|quantity| quantity.metric).chain(instructions)
 }
 
 #[cfg(test)]

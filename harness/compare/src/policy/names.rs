@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use consensus_bench_data::metric::WORKLOAD_COUNTS;
 use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, Key, Quantity, TOTAL_CPU_NS, TOTAL_INSTRUCTIONS};
 use consensus_bench_data::text::{did_you_mean, offer};
 use consensus_bench_run::suite::LIST_COMMAND;
-use consensus_bench_run::workloads::COUNTS;
 
 use super::{ExactPolicy, Policy, PolicyError, PolicyRule, matches_pattern};
 use crate::benchmark::blocks::TimedScenario;
@@ -187,7 +187,7 @@ pub fn metric_names(benchmarks: &[Benchmark], protocols: &[&str]) -> Vec<(Tier, 
             Benchmark::Workload(_) => {
                 metrics.push((Tier::Paired, TOTAL_CPU_NS.to_string()));
                 metrics.push((Tier::Instructions, TOTAL_INSTRUCTIONS.to_string()));
-                metrics.extend(COUNTS.map(|key| (Tier::Exact, key.to_string())));
+                metrics.extend(WORKLOAD_COUNTS.iter().map(|key| (Tier::Exact, key.to_string())));
             }
             Benchmark::Counted(_) | Benchmark::Rows(_) => {}
         }

@@ -43,10 +43,9 @@ fn possible_metrics(job: &Job) -> Vec<String> {
             .collect(),
         Work::Scalability(sweep) => {
             let of_size = |&size: &usize| {
-                let of_clients =
-                    |&clients| metric::THROUGHPUT_PER_S.at(Part::Loop { replicas: size, clients });
+                let of_clients = |&clients| after(Part::Loop { replicas: size, clients }, metric::PHASES);
                 let peaks = after(Part::Size(size), metric::SIZES);
-                sweep.clients.iter().map(of_clients).chain(peaks).collect::<Vec<_>>()
+                sweep.clients.iter().flat_map(of_clients).chain(peaks).collect::<Vec<_>>()
             };
             sweep.replicas.iter().flat_map(of_size).collect()
         }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::observer::Regression;
 use crate::timings::workloads::Surveyed;
+use consensus_bench_data::metric::WORKLOAD_COUNTS;
 use consensus_bench_data::metric::{CPU_NS_PER_COMMIT, RESPONSE_NS_P50, RESPONSE_NS_P99, THROUGHPUT_PER_S};
-use consensus_bench_run::workloads::COUNTS;
 
 use crate::findings::Findings;
 use crate::pairing::{Host, Pairing};
@@ -36,7 +36,7 @@ pub(crate) fn of_counts<'a>(
     let regressed = found.counts.findings.iter().enumerate().filter(|(_, one)| one.is_loss());
     let candidates = regressed.filter_map(|(place, finding)| {
         let one = surveyed.iter().find(|one| finding.row == pairing.row(one.workload.name()))?;
-        let key = COUNTS.into_iter().find(|key| finding.is_on(key))?;
+        let key = WORKLOAD_COUNTS.iter().copied().find(|key| finding.is_on(key))?;
         let values = one.values_that_show(key.name(), finding.change()?.head? - finding.change()?.base?)?;
         let regression = Regression::Count { workload: &one.workload, key, values };
         Some(Candidate { pairing: index, tier: Tier::Exact, finding: place, regression })

@@ -2,7 +2,7 @@
 //! first lines of the report and an acceptance need, and no instructions are counted under other settings.
 //! A comparison that can still pass is never shortened.
 
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Area, Key};
 
 use super::timings::Timing;
 use super::trades::is_outweighed;
@@ -11,16 +11,6 @@ use crate::findings::Findings;
 use crate::pairing::{CompareOptions, Pairing};
 use crate::timings::BlockQuantity;
 use crate::verdict::{Finding, RowName};
-
-/// The benchmarks in which the loss of a count can cost far more than in any workload.
-const AMPLIFIERS: [(&Key, &str); 6] = [
-    (metric::HELD_HEAP_BYTES, LONG_LIFE),
-    (metric::TOTAL_MESSAGES, OVER_TCP),
-    (metric::TOTAL_SENT_BYTES, OVER_TCP),
-    (metric::TOTAL_FLUSHES, WITH_LOG),
-    (metric::TOTAL_LOG_WRITES, WITH_LOG),
-    (metric::TOTAL_LOGGED_BYTES, WITH_LOG),
-];
 
 /// Returns the blocking losses of a pairing's counts and instructions that no timing has outweighed so far.
 pub(super) fn standing_losses(
@@ -49,12 +39,21 @@ pub(super) fn is_needed(timing: &Timing, losses: &[Finding]) -> bool {
     let row = RowName::from(&timing.spec.name);
     let of_instructions = losses.iter().filter(|one| one.is_on(metric::TOTAL_INSTRUCTIONS));
     let worst = of_instructions.max_by(|a, b| a.size().total_cmp(&b.size()));
-    let amplifies = |(key, benchmark): (&Key, &str)| {
-        row.benchmark() == benchmark && losses.iter().any(|one| one.is_on(key))
-    };
+    let is_amplified =
+        |key: &&Key| amplifier_of(key) == Some(row.benchmark()) && losses.iter().any(|one| one.is_on(key));
     losses.is_empty()
         || row.benchmark() == COMMIT
             && timing.spec.quantities.iter().any(|one| one.metric == BlockQuantity::CPU.metric)
         || worst.is_some_and(|worst| worst.row.benchmark() == row.benchmark())
-        || AMPLIFIERS.into_iter().any(amplifies)
+        || metric::WORKLOAD_COUNTS.iter().any(is_amplified)
+}
+
+/// Returns the benchmark in which the loss of a count can cost far more than in any workload.
+fn amplifier_of(count: &Key) -> Option<&'static str> {
+    match count.quantity().area {
+        Area::Memory => Some(LONG_LIFE),
+        Area::Network => Some(OVER_TCP),
+        Area::Log => Some(WITH_LOG),
+        _ => None,
+    }
 }

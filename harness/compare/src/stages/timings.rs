@@ -18,7 +18,7 @@ use crate::pairing::{CompareOptions, Host, Pairing};
 use crate::verdict::{Change, Fact, Finding, FindingVerdict, Omission, Tier, VerdictEffect};
 
 /// The sequential flushes, which stand for the time that a cluster would wait for a real disk.
-const FLUSHES: BlockQuantity = BlockQuantity { metric: FLUSHES_IN_SEQUENCE, unit: "1", ..BlockQuantity::CPU };
+const FLUSHES: BlockQuantity = BlockQuantity::of(FLUSHES_IN_SEQUENCE);
 
 /// Blocks that the engine compares.
 pub struct Timing {

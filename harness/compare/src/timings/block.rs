@@ -5,7 +5,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::ledger::Times;
 use consensus_bench_run::ClosedStage;
@@ -21,13 +20,6 @@ use serde::{Deserialize, Serialize};
 pub const BLOCK_VERSION: u32 = 1;
 /// The name of the benchmark of a closed loop in memory and in one process.
 pub const BLOCK_SCENARIO: &str = "commit";
-/// The metrics of a block, each with its name, unit and better direction. CPU time comes first, because a busy machine
-/// affects it least.
-pub const PAIRED_METRICS: [(&str, &str, Better); 3] = [
-    (metric::CPU_NS_PER_COMMIT.name(), "ns", Better::Lower),
-    (metric::THROUGHPUT_PER_S.name(), "1/s", Better::Higher),
-    (metric::RESPONSE_NS_P50.name(), "ns", Better::Lower),
-];
 /// The number of separately timed parts of a block. The block reports their median.
 const PARTS: usize = 5;
 /// The divisors of a block's commits that give the warm-up commits and the commits of the single client.

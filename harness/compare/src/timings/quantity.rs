@@ -1,7 +1,7 @@
 //! The quantities in which blocks are compared, and their tolerances. Comparisons of baselines, programs and protocols,
 //! and the gate, all take their tolerances from one policy.
 
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Key, Quantity};
 use consensus_bench_data::results::Better;
 
 /// A number that blocks report.
@@ -21,42 +21,26 @@ pub struct BlockQuantity {
 
 impl BlockQuantity {
     /// The CPU time per commit.
-    pub const CPU: BlockQuantity = BlockQuantity::lower_is_better(metric::CPU_NS_PER_COMMIT, "ns");
+    pub const CPU: BlockQuantity = BlockQuantity::of(metric::CPU_NS_PER_COMMIT);
     /// The CPU time of a workload.
-    pub const WORKLOAD_CPU: BlockQuantity = BlockQuantity::lower_is_better(metric::TOTAL_CPU_NS, "ns");
+    pub const WORKLOAD_CPU: BlockQuantity = BlockQuantity::of(metric::TOTAL_CPU_NS);
     /// The commits per second.
-    pub const THROUGHPUT: BlockQuantity = BlockQuantity {
-        better: Better::Higher,
-        needs_quiet: true,
-        ..BlockQuantity::lower_is_better(metric::THROUGHPUT_PER_S, "1/s")
-    };
+    pub const THROUGHPUT: BlockQuantity = BlockQuantity::of(metric::THROUGHPUT_PER_S);
     /// The median response time.
-    pub const P50: BlockQuantity =
-        BlockQuantity { needs_quiet: true, ..BlockQuantity::lower_is_better(metric::RESPONSE_NS_P50, "ns") };
-    /// The p99 of a block depends on a few requests.
-    pub const P99: BlockQuantity = BlockQuantity {
-        needs_quiet: true,
-        tolerance: 0.5,
-        ..BlockQuantity::lower_is_better(metric::RESPONSE_NS_P99, "ns")
-    };
-    /// The heap hardly varies.
-    pub const MEMORY: BlockQuantity =
-        BlockQuantity { tolerance: 0.02, ..BlockQuantity::lower_is_better(metric::OWN_HEAP_BYTES, "bytes") };
-    /// An outage ends with a timer, whose phase differs from block to block.
-    pub const OUTAGE: BlockQuantity =
-        BlockQuantity { tolerance: 0.1, ..BlockQuantity::lower_is_better(metric::UNAVAILABILITY_NS, "ns") };
+    pub const P50: BlockQuantity = BlockQuantity::of(metric::RESPONSE_NS_P50);
+    /// The p99 of the response time.
+    pub const P99: BlockQuantity = BlockQuantity::of(metric::RESPONSE_NS_P99);
+    /// The heap after a fixed number of commands.
+    pub const MEMORY: BlockQuantity = BlockQuantity::of(metric::OWN_HEAP_BYTES);
+    /// The outage after a crash of the leader.
+    pub const OUTAGE: BlockQuantity = BlockQuantity::of(metric::UNAVAILABILITY_NS);
 
-    /// A pause is a single event, whose length varies with the caches.
-    pub const PAUSE: BlockQuantity =
-        BlockQuantity { tolerance: 0.5, ..BlockQuantity::lower_is_better(metric::LONGEST_PAUSE_NS, "ns") };
+    /// The longest pause of a long life.
+    pub const PAUSE: BlockQuantity = BlockQuantity::of(metric::LONGEST_PAUSE_NS);
     /// The CPU time per commit late in a long life.
-    pub const AGED_CPU: BlockQuantity =
-        BlockQuantity { tolerance: 0.15, ..BlockQuantity::lower_is_better(metric::AGED_NS_PER_COMMIT, "ns") };
+    pub const AGED_CPU: BlockQuantity = BlockQuantity::of(metric::AGED_NS_PER_COMMIT);
     /// The heap late in a long life.
-    pub(crate) const SETTLED_HEAP: BlockQuantity = BlockQuantity {
-        tolerance: 0.02,
-        ..BlockQuantity::lower_is_better(metric::SETTLED_HEAP_BYTES, "bytes")
-    };
+    pub(crate) const SETTLED_HEAP: BlockQuantity = BlockQuantity::of(metric::SETTLED_HEAP_BYTES);
     /// The quantities of a long life.
     pub const LIFE_QUANTITIES: [BlockQuantity; 3] = [Self::PAUSE, Self::AGED_CPU, Self::SETTLED_HEAP];
 
@@ -66,8 +50,10 @@ impl BlockQuantity {
     /// The quantities of every block with a load.
     pub const LOAD_QUANTITIES: [BlockQuantity; 3] = [Self::CPU, Self::THROUGHPUT, Self::P50];
 
-    const fn lower_is_better(metric: &'static Key, unit: &'static str) -> BlockQuantity {
-        BlockQuantity { metric, unit, better: Better::Lower, needs_quiet: false, tolerance: 0.0 }
+    /// Returns a metric as it is declared.
+    pub(crate) const fn of(metric: &'static Key) -> BlockQuantity {
+        let &Quantity { unit, better, needs_quiet, tolerance, .. } = metric.quantity();
+        BlockQuantity { metric, unit, better, needs_quiet, tolerance }
     }
 
     /// Returns the quantity with at least this tolerance.

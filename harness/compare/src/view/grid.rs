@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::rivals;
 use crate::verdict::{Finding, FindingVerdict, Report, Scope, Tier};
+use consensus_bench_data::metric::Area;
 use consensus_bench_table::quantity::NOTHING;
 use consensus_bench_table::{Cell, Table, distinct};
 
 use super::value::{Value, values, verdict_of};
-use super::words::{Column, INCONCLUSIVE_MARK, sanitize, verdict_name};
+use super::words::{INCONCLUSIVE_MARK, area_of, sanitize, verdict_name};
 use crate::rows::Verdict;
 
 /// The verdict and the text of each line of a cell.
@@ -22,18 +23,18 @@ fn line_in(report: &Report) -> impl Fn(&Finding) -> String {
     }
 }
 
-fn cells(report: &Report) -> BTreeMap<(String, Column), Lines> {
+fn cells(report: &Report) -> BTreeMap<(String, Area), Lines> {
     let line_of = line_in(report);
     let busy = report.busy.iter().map(|finding| Value { tier: Tier::Paired, finding });
     let mut cells = BTreeMap::<_, Vec<Value<'_>>>::new();
     for value in values(report).filter(Value::is_cost).chain(busy) {
         let Some(key) = value.cost_key() else { continue };
         // Equal numbers of signatures do not show that the CPU time is equal.
-        let is_part_of_cpu = Column::of(key) == Column::Cpu && value.tier == Tier::Exact;
+        let is_part_of_cpu = area_of(key) == Area::Cpu && value.tier == Tier::Exact;
         if is_part_of_cpu && value.finding.verdict() == FindingVerdict::Passed {
             continue;
         }
-        cells.entry((line_of(value.finding), Column::of(key))).or_default().push(value);
+        cells.entry((line_of(value.finding), area_of(key))).or_default().push(value);
     }
     cells.into_iter().map(|(place, values)| (place, lines_of(&values))).collect()
 }
@@ -64,7 +65,7 @@ pub fn grid(report: &Report, corner: &str, render: impl Fn(&[(Verdict, String)])
         return rivals::table(report);
     }
     let cells = cells(report);
-    let columns: BTreeSet<Column> = cells.keys().map(|(_, column)| *column).collect();
+    let columns: BTreeSet<Area> = cells.keys().map(|(_, column)| *column).collect();
     let heads: Vec<&str> = [corner].into_iter().chain(columns.iter().map(|column| column.name())).collect();
     let in_order: Vec<String> = report.findings().chain(&report.busy).map(line_in(report)).collect();
     let lines = distinct(in_order.iter().map(String::as_str))

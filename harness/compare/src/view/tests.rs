@@ -312,7 +312,7 @@ fn a_gain_in_the_rate_leads_the_gains_and_no_loss_hides_it() {
 
 #[test]
 fn the_grid_fits_a_hundred_columns_if_every_cost_has_changed() {
-    let keys = consensus_bench_run::workloads::COUNTS.into_iter().chain([
+    let keys = metric::WORKLOAD_COUNTS.iter().copied().chain([
         metric::THROUGHPUT_PER_S,
         metric::TOTAL_CPU_NS,
         metric::LONGEST_PAUSE_NS,

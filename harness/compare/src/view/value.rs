@@ -3,11 +3,11 @@
 use std::cmp::Ordering;
 
 use crate::verdict::{Change, Fact, Finding, FindingVerdict, Objection, Report, Tier, VerdictEffect};
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Area, Key};
 use consensus_bench_run::workloads::FAILOVER;
 use consensus_bench_table::quantity::{self, NOTHING};
 
-use super::words::{Column, cost_name, place_of, rank_of, sanitize, verdict_name};
+use super::words::{area_of, cost_name, place_of, rank_of, sanitize, verdict_name};
 use crate::rows::Verdict;
 
 /// A pause that grew by more, as where there was none before, is shown without a percentage.
@@ -91,8 +91,8 @@ impl<'a> Value<'a> {
 
     /// Returns whether the value counts what the protocol does, such as its messages or flushes.
     pub(super) fn is_behaviour(&self) -> bool {
-        let column = self.finding.metric().map(Column::of);
-        self.tier == Tier::Exact && matches!(column, Some(Column::Network | Column::Log | Column::Cpu))
+        let column = self.finding.metric().map(area_of);
+        self.tier == Tier::Exact && matches!(column, Some(Area::Network | Area::Log | Area::Cpu))
     }
 
     /// Returns the values of base and head, as far as they were measured.

@@ -6,7 +6,7 @@ use crate::verdict::{
     TierStatus,
 };
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::metric::{self, Key, Kind, Part, Variant};
+use consensus_bench_data::metric::{self, Area, Key, Part, Quantity, Variant};
 use consensus_bench_table::quantity::NOTHING;
 
 /// The mark of an inconclusive value in the grid.
@@ -15,90 +15,14 @@ pub(crate) const INCONCLUSIVE_MARK: &str = "?";
 /// The number of characters with which a commit is shown.
 const SHORT_HASH_LEN: usize = 10;
 
-/// A kind of cost, which has a column in the grid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Column {
-    Rate,
-    Cpu,
-    Response,
-    Pause,
-    Outage,
-    Memory,
-    Allocations,
-    Network,
-    Log,
-    Other,
+/// Returns the quantity for which a metric stands in a comparison.
+fn cost_of(key: &Key) -> &'static Quantity {
+    if part_of_durable_work(key).is_some() { metric::CPU_NS_PER_COMMIT } else { key }.quantity()
 }
 
-/// The costs with their words, in the order in which users care about them. An empty word stands for the heading of the quantity.
-const COSTS: [(&Key, &str, Column); 38] = [
-    (metric::SUCCESS_RATIO, "", Column::Response),
-    (metric::THROUGHPUT_PER_S, "", Column::Rate),
-    (metric::CPU_NS_PER_COMMIT, "", Column::Cpu),
-    (metric::RESPONSE_NS_P50, "", Column::Response),
-    (metric::RESPONSE_NS_P99, "", Column::Response),
-    (metric::UNAVAILABILITY_NS, "outage", Column::Outage),
-    (metric::READS_UNAVAILABILITY_NS, "outage of reads", Column::Outage),
-    (metric::LONGEST_PAUSE_NS, "", Column::Pause),
-    (metric::SETTLED_HEAP_BYTES, "", Column::Memory),
-    (metric::FLUSHES_IN_SEQUENCE, "", Column::Log),
-    (metric::TOTAL_CPU_NS, "", Column::Cpu),
-    (metric::AGED_NS_PER_COMMIT, "aged CPU/commit", Column::Cpu),
-    (metric::INSTRUCTIONS_PER_COMMIT, "instructions/commit", Column::Cpu),
-    (metric::TOTAL_INSTRUCTIONS, "", Column::Cpu),
-    (metric::ROUNDS_PER_COMMIT, "one-way delays/commit", Column::Response),
-    (metric::ROUNDS_PER_READ, "one-way delays/read", Column::Response),
-    (metric::TOTAL_FLUSHES, "", Column::Log),
-    (metric::SYNCS_PER_COMMIT, "flushes/commit", Column::Log),
-    (metric::TOTAL_MESSAGES, "", Column::Network),
-    (metric::MESSAGES_PER_COMMIT, "", Column::Network),
-    (metric::MESSAGES_PER_READ, "messages/read", Column::Network),
-    (metric::WAIT_NS_MEAN, "", Column::Response),
-    (metric::HELD_HEAP_BYTES, "", Column::Memory),
-    (metric::TOTAL_SENT_BYTES, "", Column::Network),
-    (metric::BYTES_PER_COMMIT, "", Column::Network),
-    (metric::TOTAL_SIGNATURES, "", Column::Cpu),
-    (metric::SIGNATURES_PER_COMMIT, "signatures/commit", Column::Cpu),
-    (metric::TOTAL_SIGNATURE_CHECKS, "", Column::Cpu),
-    (metric::VERIFICATIONS_PER_COMMIT, "signature checks/commit", Column::Cpu),
-    (metric::MACS_PER_COMMIT, "MACs/commit", Column::Cpu),
-    (metric::TOTAL_ALLOCATIONS, "", Column::Allocations),
-    (metric::ALLOCATIONS_PER_COMMIT, "", Column::Allocations),
-    (metric::ALLOCATIONS_PER_READ, "allocations/read", Column::Allocations),
-    (metric::ALLOCATED_BYTES_PER_COMMIT, "allocated bytes/commit", Column::Allocations),
-    (metric::TOTAL_LOG_WRITES, "", Column::Log),
-    (metric::TOTAL_LOGGED_BYTES, "", Column::Log),
-    (metric::CATCH_UP_NS_MEAN, "", Column::Outage),
-    (metric::DETECTION_NS, "time to detect a crash", Column::Outage),
-];
-
-impl Column {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Column::Rate => "commits/s",
-            Column::Cpu => "CPU",
-            Column::Response => "response",
-            Column::Pause => "pause",
-            Column::Outage => "outage",
-            Column::Memory => "memory",
-            Column::Allocations => "allocations",
-            Column::Network => "network",
-            Column::Log => "log",
-            Column::Other => "other",
-        }
-    }
-
-    pub(super) fn of(key: &Key) -> Column {
-        let by_kind = match key.quantity().kind {
-            Kind::Response | Kind::Service | Kind::Stage => Column::Response,
-            Kind::Outage | Kind::Recovery => Column::Outage,
-            _ if key.has_quantity_of(metric::LOG_BYTES_PER_COMMIT) => Column::Log,
-            _ if key.has_quantity_of(metric::SENT_PER_COMMIT) => Column::Network,
-            Kind::Traffic => Column::Network,
-            _ => Column::Other,
-        };
-        COSTS.get(rank_of(key)).map_or(by_kind, |(.., column)| *column)
-    }
+/// Returns the area of a cost, which is its column in the grid.
+pub(super) fn area_of(key: &Key) -> Area {
+    cost_of(key).area
 }
 
 /// Returns the closed loop whose CPU time stands for the sockets or the log of a scenario that has both.
@@ -108,17 +32,12 @@ fn part_of_durable_work(key: &Key) -> Option<&'static str> {
 
 /// Returns the place of a cost in the order in which users care about costs.
 pub(super) fn rank_of(key: &Key) -> usize {
-    let key = if part_of_durable_work(key).is_some() { metric::CPU_NS_PER_COMMIT } else { key };
-    COSTS.iter().position(|(known, ..)| key.has_quantity_of(known)).unwrap_or(COSTS.len())
+    cost_of(key).priority.into()
 }
 
 /// Returns the word for a cost, such as `CPU time`. A cost without one has its metric's name.
 pub(crate) fn cost_name(key: &Key) -> String {
-    let listed = COSTS
-        .get(rank_of(key))
-        .map(|(known, word, _)| if word.is_empty() { known.quantity().head } else { word });
-    let head = Some(key.quantity().head).filter(|head| !head.is_empty());
-    match (key.subject(), listed.or(head)) {
+    match (key.subject(), Some(cost_of(key).head).filter(|head| !head.is_empty())) {
         _ if key.variant() == Variant::OverFloor => key.to_string(),
         (Some(message), _) if key.has_quantity_of(metric::SENT_PER_COMMIT) => format!("{message}/commit"),
         (_, Some(word)) => word.into(),
@@ -267,9 +186,10 @@ mod tests {
 
     #[test]
     fn every_cost_has_a_word_of_its_own() {
-        let words: std::collections::BTreeSet<String> =
-            COSTS.iter().map(|(key, ..)| cost_name(key)).collect();
-        assert!(words.len() == COSTS.len() && !words.contains(""), "{words:?}");
+        let costs: Vec<_> = metric::all_keys().filter(|key| key.quantity().priority < u8::MAX).collect();
+        let words: std::collections::BTreeSet<&str> = costs.iter().map(|key| key.quantity().head).collect();
+        assert_eq!(words.len(), costs.len(), "{words:?}");
+        assert!(!words.contains(""));
         let of_cell = Key::parse("lan_replicas_3_clients_1_syncs_per_commit");
         assert_eq!(
             [cost_name(&of_cell), place_of(&of_cell).unwrap()],

@@ -1,7 +1,7 @@
 //! Analyses that combine several measurements: throughput by cluster size and clients, and comparisons between
 //! protocols.
 
-use crate::metric::{self, Key};
+use crate::metric::{Formula, Key, TimeBase};
 use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking, ScenarioResult, reason_not_to_compare};
 use crate::scenario::Scenario;
 use crate::task::TaskDifference;
@@ -16,15 +16,6 @@ use effort::ExtraWork;
 
 pub use ranking::{UNEQUAL_TIMEOUTS, prints_alike};
 pub use scalability::{CellRounds, scalability};
-
-/// The names of the metrics for costs per commit.
-const COST_METRICS: [&Key; 5] = [
-    metric::CPU_NS_PER_COMMIT,
-    metric::MESSAGES_PER_COMMIT,
-    metric::BYTES_PER_COMMIT,
-    metric::SYNCS_PER_COMMIT,
-    metric::ALLOCATIONS_PER_COMMIT,
-];
 
 /// Compares the protocols of a run, scenario by scenario. Scenarios with only one row are skipped.
 pub fn analysis_of(rows: &[ScenarioResult]) -> Analysis {
@@ -135,6 +126,7 @@ fn report_unequal_work(groups: &mut [Group]) {
 }
 
 fn costs(group: &Group) -> Vec<Costs> {
+    let ranked_costs = || Formula::costs_in(TimeBase::Real).filter(|key| key.quantity().is_ranked);
     let cheapest = |key: &Key| {
         let values = group.rows.iter().filter_map(|row| row.metric(key)).map(|metric| metric.value);
         values.min_by(f64::total_cmp)
@@ -156,7 +148,7 @@ fn costs(group: &Group) -> Vec<Costs> {
         network: group.network(),
         storage: group.storage(),
         protocol: row.row_name(),
-        costs: COST_METRICS.iter().filter_map(|key| cost(row, key)).collect(),
+        costs: ranked_costs().filter_map(|key| cost(row, key)).collect(),
     };
     group.rows.iter().map(of_row).filter(|row| !row.costs.is_empty()).collect()
 }

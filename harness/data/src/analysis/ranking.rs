@@ -16,20 +16,6 @@ use crate::results::{
 };
 use crate::summary::was_cut_short;
 
-/// The ranked metrics, in order.
-const RANKED_METRICS: [&Key; 10] = [
-    metric::THROUGHPUT_PER_S,
-    metric::SUSTAINABLE_PER_S,
-    metric::RESPONSE_NS_P50,
-    metric::RESPONSE_NS_P99,
-    metric::SUCCESS_RATIO,
-    metric::CPU_NS_PER_COMMIT,
-    metric::MESSAGES_PER_COMMIT,
-    metric::BYTES_PER_COMMIT,
-    metric::SYNCS_PER_COMMIT,
-    metric::ALLOCATIONS_PER_COMMIT,
-];
-
 /// The reason why a row's outage is not ranked with those of the other rows.
 pub const UNEQUAL_TIMEOUTS: &str = "its election time-outs differ from the other rows";
 
@@ -50,7 +36,7 @@ pub(super) fn rankings(group: &Group) -> Vec<Ranking> {
 /// Returns the names of the ranked metrics that at least one row has.
 fn ranked_keys<'a>(group: &Group<'a>) -> Vec<&'a Key> {
     let has = |key: &&Key| group.rows.iter().any(|row| entry(row, key).is_ok());
-    let mut keys: Vec<_> = RANKED_METRICS.into_iter().filter(has).collect();
+    let mut keys: Vec<_> = metric::all_keys().filter(|key| key.quantity().is_ranked).filter(has).collect();
     for metric in group.rows.iter().flat_map(|row| &row.metrics) {
         let key = &metric.key;
         let is_ranked = key.quantity().is_ranked_in_parts && key.is_plain();

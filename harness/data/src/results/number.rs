@@ -9,6 +9,7 @@ mod faults;
 mod gaps;
 mod losses;
 mod ramps;
+mod short_loop;
 #[cfg(test)]
 mod tests;
 mod unanswered;
@@ -404,7 +405,8 @@ impl ScenarioResult {
         if timed_out && number.kind.is_value() && may_be_timeout {
             number = number.into_bound(NumberKind::AtLeast, timeout_ns, unanswered::UNANSWERED);
         }
-        number = number.with_success(find);
+        number =
+            number.with_success(find).despite_short_loop(find, short_loop::remedy_for(&self.scenario.work));
         if backlog_grew && key.quantity().kind == Kind::Response {
             number = number.behind_backlog();
         }

@@ -1,6 +1,6 @@
 //! Computes the metrics of a run in virtual time. Nothing is sampled, so there are no confidence intervals.
 
-use consensus_bench_data::metric::{self, Key, Variant};
+use consensus_bench_data::metric::{self, Formula, Key, TimeBase, Variant, Window};
 use consensus_bench_data::results::{ExactCell, GrowthFit, Metric, Places};
 use consensus_bench_load::ledger::Times;
 use consensus_bench_stats::power_law;
@@ -51,35 +51,28 @@ pub(crate) fn closed_loop_metrics(record: &ExactRecord) -> Vec<Metric> {
 fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
     let Latencies { requests, at_leader, of_writes, .. } = record.latencies;
     let summary = requests.summary(record.virtual_ns);
-    let commands = commands as f64;
-    let seconds = record.virtual_ns as f64 / 1e9;
-    let spent = record.after.total() - record.before.total();
-    let protocol = spent.of(MessageKind::Protocol);
-    let batch = spent.proposed_commands as f64 / spent.proposals as f64;
-    let mut metrics = vec![
-        Metric::exact(metric::THROUGHPUT_PER_S, summary.rate_per_s),
-        Metric::exact(metric::SUCCESS_RATIO, summary.success),
-        Metric::exact(metric::BYTES_PER_COMMIT, protocol.bytes as f64 / commands),
-        Metric::exact(metric::LEADER_BYTES_SHARE, leader_share(record)),
-        Metric::exact(metric::COMMANDS_PER_PROPOSAL, batch),
-        Metric::exact(metric::SYNCS_PER_COMMIT, spent.syncs as f64 / commands),
-        Metric::exact(metric::HEARTBEATS_PER_S, spent.of(MessageKind::Heartbeat).messages as f64 / seconds),
-    ];
     let floors = &record.floors;
-    for (key, count, floor) in [
-        (metric::MESSAGES_PER_COMMIT, protocol.messages, floors.messages_per_batch / batch),
-        (metric::SIGNATURES_PER_COMMIT, spent.signatures, floors.signatures_per_batch / batch),
-        (metric::VERIFICATIONS_PER_COMMIT, spent.verifications, floors.verifications_per_batch / batch),
-        (metric::MACS_PER_COMMIT, spent.macs, floors.macs_per_batch / batch + floors.macs_per_command),
-    ] {
-        metrics.extend(with_floor_ratio(key, count as f64 / commands, floor));
+    let window = Window {
+        duration_ns: record.virtual_ns,
+        requests: requests.counts,
+        commits: commands,
+        counters: Some(record.after.total() - record.before.total()),
+        allocations: record.heap.map(|heap| heap.allocations),
+        allocated_bytes: record.heap.map(|heap| heap.allocated_bytes),
+        ..Window::default()
+    };
+    let batch = window.value(metric::COMMANDS_PER_PROPOSAL).unwrap_or(f64::NAN);
+
+    let mut metrics = Vec::new();
+    for (key, formula) in Formula::all_in(TimeBase::Virtual) {
+        let Some(value) = window.value(key).filter(|&value| value > 0.0 || !formula.omits_zero) else {
+            continue;
+        };
+        metrics.extend(with_floor_ratio(key, value, formula.floor.map_or(0.0, |floor| floor(floors, batch))));
     }
-    if let Some(heap) = record.heap {
-        let bytes = heap.allocated_bytes as f64 / commands;
-        metrics.push(Metric::exact(metric::ALLOCATIONS_PER_COMMIT, heap.allocations as f64 / commands));
-        metrics.push(Metric::exact(metric::ALLOCATED_BYTES_PER_COMMIT, bytes));
-    }
+
     metrics.extend([
+        Metric::exact(metric::LEADER_BYTES_SHARE, leader_share(record)),
         Metric::exact(metric::WRITE_LATENCY_NS_P50, of_writes.quantile(0.5)),
         Metric::exact(metric::LEADER_LATENCY_NS_P50, at_leader.quantile(0.5)),
         Metric::exact(metric::LEADER_LATENCY_NS_P99, at_leader.quantile(0.99)),

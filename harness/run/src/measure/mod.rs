@@ -48,11 +48,10 @@ pub use target::{generator_kept_up, meets_target, outlasted_stress, overloaded_n
 pub use virtual_faults::virtual_fault_metrics;
 pub use virtual_window::Latencies;
 
-use consensus_bench_data::machine::CpuTimes;
-use consensus_bench_data::metric::{Key, Variant};
+use consensus_bench_data::metric::{Formula, Key, TimeBase, Variant, Window};
 use consensus_bench_data::results::{Interval, Metric};
 use consensus_bench_load::generator::{BlockCounts, IntervalRecord, PhaseRecord};
-use consensus_bench_load::ledger::{Counts, Tally};
+use consensus_bench_load::ledger::Tally;
 use consensus_bench_load::recorder::{PackedHistogram, WindowRecord};
 use consensus_bench_stats::bootstrap_interval;
 
@@ -67,15 +66,13 @@ const LATENESS_SHARE_OF_P50: f64 = 0.1;
 /// Returns the metrics of one phase.
 pub fn phase_metrics(record: &PhaseRecord, floors: Floors, seed: u64) -> Vec<Metric> {
     let phase = PhaseTotals { record, seed };
-    let mut metrics = vec![phase.throughput()];
+    let mut metrics = phase.declared(floors);
     for (key, quantile) in metric::RESPONSE_PERCENTILES {
         metrics.push(phase.quantile(key, quantile, |recorder| &recorder.requests.response));
     }
     metrics.push(phase.quantile(metric::SERVICE_NS_P50, 0.5, |recorder| &recorder.service));
     metrics.push(phase.quantile(metric::SERVICE_NS_P99, 0.99, |recorder| &recorder.service));
     metrics.push(phase.quantile(metric::QUEUE_DELAY_NS_P99, 0.99, |recorder| &recorder.queue_delay));
-    metrics.push(phase.success());
-    metrics.extend(phase.costs(floors));
     metrics.extend(phase.generator_metrics());
     metrics.retain(|metric| metric.value.is_finite());
     metrics
@@ -147,102 +144,35 @@ impl PhaseTotals<'_> {
         ratio_of_blocks(key, &blocks.collect::<Vec<_>>(), self.seed)
     }
 
-    /// Returns a number of the ledger over all intervals, with its bootstrap interval. `of` gets counts and their length.
-    fn of_counts(&self, key: &Key, n: u64, of: fn(Counts, u64) -> f64) -> Metric {
-        let total = |blocks: &[&IntervalRecord]| {
-            let counts = blocks.iter().map(|block| block.counts()).sum();
-            of(counts, blocks.iter().map(|block| block.duration_ns).sum())
-        };
-        let blocks = &self.record.intervals;
-        let bounds = bootstrap_interval(blocks, RESAMPLES, self.seed, total);
-        Metric::measured(key, total(&blocks.iter().collect::<Vec<_>>()), bounds, n)
-    }
-
-    fn throughput(&self) -> Metric {
-        let seconds = self.record.duration_ns() / 1_000_000_000;
-        self.of_counts(metric::THROUGHPUT_PER_S, seconds, |counts, duration_ns| {
-            counts.rate_per_s(duration_ns)
-        })
-    }
-
     fn quantile(&self, key: &Key, quantile: f64, of: impl Fn(&WindowRecord) -> &PackedHistogram) -> Metric {
         let blocks: Vec<&PackedHistogram> = self.record.windows().map(of).collect();
         quantile_of_blocks(key, quantile, &blocks, self.seed)
     }
 
-    fn success(&self) -> Metric {
-        let due = self.record.intervals.iter().map(|block| block.counts().due).sum();
-        let success = self.of_counts(metric::SUCCESS_RATIO, due, |counts, _| counts.success());
-        Metric { upper: success.upper.map(|upper| upper.min(1.0)), ..success }
-    }
-
-    /// Returns the costs per commit.
-    fn costs(&self, floors: Floors) -> Vec<Metric> {
-        let mut costs = self.counted_costs(floors);
-        // A cluster without counters reports zeros, which are no measurements.
-        if !self.record.intervals.iter().any(|block| has_counters(&block.observed.1.total())) {
-            costs.retain(|cost| cost.value > 0.0);
-        }
-        costs
-    }
-
-    fn counted_costs(&self, floors: Floors) -> Vec<Metric> {
-        let commits = |block: &IntervalRecord| block.counts().arrived as f64;
-        let protocol = |block: &IntervalRecord| counter_delta(block).of(MessageKind::Protocol);
-        let messages =
-            self.ratio(metric::MESSAGES_PER_COMMIT, |block| protocol(block).messages as f64, commits);
-        let batch = self.ratio(
-            metric::COMMANDS_PER_PROPOSAL,
-            |block| counter_delta(block).proposed_commands as f64,
-            |block| counter_delta(block).proposals as f64,
-        );
-        let floor = floors.messages_per_batch / batch.value;
-        let over_floor = Metric {
-            key: messages.key.with(Variant::OverFloor),
-            value: messages.value / floor,
-            lower: messages.lower.map(|lower| lower / floor),
-            upper: messages.upper.map(|upper| upper / floor),
-            ..messages.clone()
+    /// Returns the metrics that have a formula, and their ratios to their floors.
+    fn declared(&self, floors: Floors) -> Vec<Metric> {
+        let windows: Vec<Window> = self.record.intervals.iter().map(window_of).collect();
+        let over_windows = |key: &Key| {
+            let formula = key.quantity().formula?;
+            let fractions: Option<Vec<_>> = windows.iter().map(|window| formula.fraction(window)).collect();
+            Some(ratio_of_blocks(key, &fractions?, self.seed))
         };
-        // Only gossip has control messages, so the metric is omitted if it is 0.
-        let control = |block: &IntervalRecord| counter_delta(block).of(MessageKind::Control).messages as f64;
-        let control = self.ratio(metric::CONTROL_MESSAGES_PER_COMMIT, control, commits);
-        let control = Some(control).filter(|control| control.value > 0.0);
-        let costs = vec![
-            messages,
-            over_floor,
-            self.ratio(metric::BYTES_PER_COMMIT, |block| protocol(block).bytes as f64, commits),
-            self.ratio(
-                metric::HEARTBEATS_PER_S,
-                |block| counter_delta(block).of(MessageKind::Heartbeat).messages as f64,
-                |block| block.duration_ns as f64 / 1e9,
-            ),
-            batch,
-            self.ratio(
-                metric::MESSAGES_PER_WAKE_UP,
-                |block| counter_delta(block).drained_messages as f64,
-                |block| counter_delta(block).wake_ups as f64,
-            ),
-            self.ratio(metric::SYNCS_PER_COMMIT, |block| counter_delta(block).syncs as f64, commits),
-            self.ratio(metric::LOG_BYTES_PER_COMMIT, |block| counter_delta(block).log_bytes as f64, commits),
-            self.ratio(
-                metric::ALLOCATIONS_PER_COMMIT,
-                |block| heap_or_nan(block, HeapSpent::allocations_of_others),
-                commits,
-            ),
-            self.ratio(
-                metric::ALLOCATED_BYTES_PER_COMMIT,
-                |block| heap_or_nan(block, HeapSpent::allocated_bytes_of_others),
-                commits,
-            ),
-            self.ratio(metric::CPU_NS_PER_COMMIT, |block| cpu_or_nan(block, |cpu| cpu.others_ns()), commits),
-            self.ratio(
-                metric::GENERATOR_CPU_NS_PER_REQUEST,
-                |block| cpu_or_nan(block, |cpu| cpu.thread_ns),
-                |block| block.counts().due as f64,
-            ),
-        ];
-        costs.into_iter().chain(control).collect()
+        let batch = over_windows(metric::COMMANDS_PER_PROPOSAL).map_or(f64::NAN, |batch| batch.value);
+        let is_counted = self.record.intervals.iter().any(|block| has_counters(&block.observed.1.total()));
+
+        let mut metrics = Vec::new();
+        for (key, formula) in Formula::all_in(TimeBase::Real) {
+            let Some(metric) = over_windows(key) else { continue };
+            // A cluster without counters reports zeros, which are no measurements. Its clients' counts are.
+            let is_of_clients = key == metric::THROUGHPUT_PER_S || key == metric::SUCCESS_RATIO;
+            if metric.value == 0.0 && (formula.omits_zero || !is_counted && !is_of_clients) {
+                continue;
+            }
+            let over_floor = formula.floor.map(|floor| over_floor(&metric, floor(&floors, batch)));
+            metrics.push(metric);
+            metrics.extend(over_floor);
+        }
+        metrics
     }
 
     /// Returns metrics of how well the generator kept its schedule, and of the run delay.
@@ -288,14 +218,29 @@ fn ratio_of_blocks(key: &Key, blocks: &[(f64, f64)], seed: u64) -> Metric {
     Metric::measured(key, value, bounds, n)
 }
 
-/// Returns an interval's CPU time, or NaN if the system does not report it. NaN drops the metric.
-fn cpu_or_nan(block: &IntervalRecord, part: impl Fn(&CpuTimes) -> u64) -> f64 {
-    block.cpu.as_ref().map_or(f64::NAN, |cpu| part(cpu) as f64)
+/// Returns a cost divided by its floor.
+fn over_floor(cost: &Metric, floor: f64) -> Metric {
+    Metric {
+        key: cost.key.with(Variant::OverFloor),
+        value: cost.value / floor,
+        lower: cost.lower.map(|lower| lower / floor),
+        upper: cost.upper.map(|upper| upper / floor),
+        ..cost.clone()
+    }
 }
 
-/// Returns an interval's heap use, or NaN if it is not counted. NaN drops the metric.
-fn heap_or_nan(block: &IntervalRecord, part: impl Fn(&HeapSpent) -> u64) -> f64 {
-    block.heap.as_ref().map_or(f64::NAN, |heap| part(heap) as f64)
+/// Returns the counts of an interval.
+fn window_of(block: &IntervalRecord) -> Window {
+    Window {
+        duration_ns: block.duration_ns,
+        requests: block.counts(),
+        commits: block.counts().arrived,
+        counters: Some(counter_delta(block)),
+        cpu_ns: block.cpu.map(|cpu| cpu.others_ns()),
+        generator_cpu_ns: block.cpu.map(|cpu| cpu.thread_ns),
+        allocations: block.heap.as_ref().map(HeapSpent::allocations_of_others),
+        allocated_bytes: block.heap.as_ref().map(HeapSpent::allocated_bytes_of_others),
+    }
 }
 
 /// Returns whether the replicas report counters. Those that do count at least their proposals or messages.

@@ -17,8 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::sized::{Dimension, Sizes};
 use super::{
-    BUDGET, COUNTS, Check, CodePath, Costs, Details, Manner, PLAIN_SEED, WorkloadOutcome, measure_path,
-    outcome_of,
+    BUDGET, Check, CodePath, Costs, Details, Manner, PLAIN_SEED, WorkloadOutcome, measure_path, outcome_of,
 };
 use crate::runner::RunError;
 use crate::suite::Registration;
@@ -137,7 +136,11 @@ impl Growth {
         }
         // Each of those messages may carry a code or a vote of every replica.
         let is_judged = |unit| unit == "1" || unit == "bytes" && !counts_pairs;
-        match COUNTS.into_iter().find(|key| is_judged(key.quantity().unit) && grows(&runs, key)) {
+        match metric::WORKLOAD_COUNTS
+            .iter()
+            .copied()
+            .find(|key| is_judged(key.quantity().unit) && grows(&runs, key))
+        {
             Some(key) => growth.metric = key.clone(),
             None if growth.metric == metric::TOTAL_CPU_NS => time_again(&mut runs, protocol),
             None => {}

@@ -18,7 +18,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 
 use consensus_bench_data::exact_values::exact_metrics;
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Area, Key};
 use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::progress::Progress;
@@ -46,23 +46,6 @@ pub use row::protocol_of;
 /// The version of the list. It must rise with every change to a path's script, because only programs of the same
 /// version do the same work.
 pub const WORKLOADS_VERSION: u32 = 1;
-/// The counts of a workload, from causes to effects.
-pub const COUNTS: [&Key; 12] = [
-    metric::TOTAL_MESSAGES,
-    metric::TOTAL_SENT_BYTES,
-    metric::TOTAL_FLUSHES,
-    metric::TOTAL_LOG_WRITES,
-    metric::TOTAL_LOGGED_BYTES,
-    metric::TOTAL_SIGNATURES,
-    metric::TOTAL_SIGNATURE_CHECKS,
-    metric::TOTAL_ALLOCATIONS,
-    metric::HELD_HEAP_BYTES,
-    metric::WAIT_NS_MEAN,
-    metric::CATCH_UP_NS_MEAN,
-    metric::DETECTION_NS,
-];
-/// The relative difference from a committed held heap that is tolerated. The sizes of types vary with compilers.
-pub const HELD_HEAP_TOLERANCE: f64 = 0.02;
 /// The seed under which a workload runs just as it is written. Committed counts have only this one.
 pub const PLAIN_SEED: u64 = 0;
 /// The distance between the simulator's seeds for two seeds of a workload. A scenario counts up from its own seed.
@@ -119,7 +102,7 @@ pub struct Costs {
     /// The requests that were acknowledged in the measured part.
     #[serde(default)]
     pub commits: u64,
-    /// The values of [`COUNTS`] by name. Those of the heap are absent if they would vary from run to run.
+    /// The values of [`metric::WORKLOAD_COUNTS`] by name. Those of the heap are absent if they would vary from run to run.
     pub counts: BTreeMap<String, f64>,
     /// Whether the program has no counting allocator, and therefore no counts of the heap.
     #[serde(default)]
@@ -236,8 +219,8 @@ fn outcome_of(
 impl Costs {
     /// Returns whether both runs sent, logged and answered the same, whatever they did on the heap.
     pub fn has_behaviour_of(&self, other: &Costs) -> bool {
-        let of_heap = [metric::TOTAL_ALLOCATIONS, metric::HELD_HEAP_BYTES];
-        let mut others = COUNTS.iter().filter(|key| !of_heap.contains(key));
+        let is_of_heap = |key: &Key| matches!(key.quantity().area, Area::Allocations | Area::Memory);
+        let mut others = metric::WORKLOAD_COUNTS.iter().filter(|key| !is_of_heap(key));
         others.all(|key| self.counts.get(key.name()) == other.counts.get(key.name()))
     }
 }
@@ -342,20 +325,20 @@ fn costs_of(spent: Spent, times: Times, job: &Job) -> Costs {
     let lacks_allocator = ThreadHeapCounts::now().is_none();
     let counts_heap = !lacks_allocator && !job.protocol.descriptor().particulars.heap_varies;
     let values = [
-        Some(counters.traffic.iter().map(|sent| sent.messages).sum()),
-        Some(counters.traffic.iter().map(|sent| sent.bytes).sum()),
-        Some(counters.syncs),
-        Some(log_writes),
-        Some(counters.log_bytes),
-        Some(counters.signatures),
-        Some(counters.verifications + counters.macs),
-        counts_heap.then_some(allocations),
-        counts_heap.then_some(held_bytes),
-        times.wait_ns,
-        times.catch_up_ns,
-        times.detection_ns,
+        (metric::TOTAL_MESSAGES, Some(counters.traffic.iter().map(|sent| sent.messages).sum())),
+        (metric::TOTAL_SENT_BYTES, Some(counters.traffic.iter().map(|sent| sent.bytes).sum())),
+        (metric::TOTAL_FLUSHES, Some(counters.syncs)),
+        (metric::TOTAL_LOG_WRITES, Some(log_writes)),
+        (metric::TOTAL_LOGGED_BYTES, Some(counters.log_bytes)),
+        (metric::TOTAL_SIGNATURES, Some(counters.signatures)),
+        (metric::TOTAL_SIGNATURE_CHECKS, Some(counters.verifications + counters.macs)),
+        (metric::TOTAL_ALLOCATIONS, counts_heap.then_some(allocations)),
+        (metric::HELD_HEAP_BYTES, counts_heap.then_some(held_bytes)),
+        (metric::WAIT_NS_MEAN, times.wait_ns),
+        (metric::CATCH_UP_NS_MEAN, times.catch_up_ns),
+        (metric::DETECTION_NS, times.detection_ns),
     ];
-    let counts = COUNTS.iter().zip(values).filter_map(|(key, value)| Some((key.to_string(), value? as f64)));
+    let counts = values.into_iter().filter_map(|(key, value)| Some((key.to_string(), value? as f64)));
     Costs {
         cpu_ns,
         whole_ns: cpu_ns,

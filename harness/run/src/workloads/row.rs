@@ -1,10 +1,11 @@
 //! Runs a path like any scenario, so that `run`, baselines and the history take its name.
 
 use consensus_bench_data::metric::TOTAL_CPU_NS;
+use consensus_bench_data::metric::WORKLOAD_COUNTS;
 use consensus_bench_data::results::{Metric, ScenarioResult};
 use consensus_bench_data::scenario::{Scenario, StorageConfig, Work};
 
-use super::{COUNTS, Check, CodePath, PLAIN_SEED, Workload, WorkloadOutcome};
+use super::{Check, CodePath, PLAIN_SEED, Workload, WorkloadOutcome};
 use crate::job::Job;
 use crate::runner::RunError;
 use crate::suite::Registration;
@@ -38,7 +39,9 @@ impl Job {
             WorkloadOutcome::Measured(costs) => {
                 row.metrics.push(Metric::measured(TOTAL_CPU_NS, costs.cpu_ns as f64, None, 1));
                 row.metrics.extend(
-                    COUNTS.iter().filter_map(|key| Some(Metric::exact(key, *costs.counts.get(key.name())?))),
+                    WORKLOAD_COUNTS
+                        .iter()
+                        .filter_map(|key| Some(Metric::exact(key, *costs.counts.get(key.name())?))),
                 );
             }
             WorkloadOutcome::Unsafe(violations) => row.safety.violations.push(violations),

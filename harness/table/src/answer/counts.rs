@@ -1,6 +1,6 @@
 //! The answers of counts and latencies in virtual time, with a line for each topology, cluster size and load.
 
-use consensus_bench_data::metric::{self, Key, Variant};
+use consensus_bench_data::metric::{self, Area, Formula, Key, Quantity, TimeBase, Variant};
 use consensus_bench_data::results::{ExactCell, GrowthFit, RateLimit, ScenarioResult};
 use consensus_bench_data::scenario::{ExactPlan, StorageConfig};
 
@@ -16,42 +16,6 @@ const MAX_LINES_WITHOUT_DIGEST: usize = 24;
 /// All messages get a column if they are this multiple of those that a commit needs.
 const NOTABLE_TOTAL_FACTOR: f64 = 1.25;
 
-/// The sentences that define a column, by the metric that it shows.
-const DEFINITIONS: [(&Key, &str); 9] = [
-    (
-        metric::RECOVERY_NS,
-        "Recovery is the time from a crash of the leader, or of any replica where none leads, to the next commit.",
-    ),
-    (
-        metric::CAUGHT_UP_NS,
-        "Caught up is the time from the last answer of a closed loop until every log is complete. It is awaited for a minute.",
-    ),
-    (
-        metric::DETECTION_NS,
-        "After a fifth of the replicas crash, detected is the time until all others consider them failed.",
-    ),
-    (
-        metric::CONVERGENCE_NS,
-        "Back after is the time from the restart of crashed replicas until an update reaches all.",
-    ),
-    (
-        metric::CONTROL_MESSAGES_PER_COMMIT,
-        "Messages in all add heartbeats and control messages, such as the announcements of gossip.",
-    ),
-    (
-        metric::FAILED_HAND_OVER_NS,
-        "A failed hand-over is the time for which writes wait when the leader's chosen successor is cut off.",
-    ),
-    (metric::LEADER_LATENCY_NS_P50, "At the leader, times exclude the client's round trip."),
-    (
-        metric::LEADER_BYTES_SHARE,
-        "Bytes include a header of 4 bytes for each message, and allocations include the simulator's. The floor is the theoretical minimum for this kind of protocol.",
-    ),
-    (
-        metric::COMPLETENESS_RATIO,
-        "Complete is the share of the updates that reached all replicas in time. Deliveries exclude the client's own replica.",
-    ),
-];
 const GROWTH_LEGEND: &str = "Each exponent is a least-squares fit of a power law in n, on a log-log scale. 2(n - 1) is not a power \
     of n, so its exponent is above 1 for small clusters: compare each exponent with that of the floor.";
 
@@ -115,26 +79,23 @@ fn cell_grid(caption: &str, plan: &ExactPlan, named: &NamedRows, key_count: usiz
     });
     let heads = ["topology", "replicas", if has_rates { "load" } else { "clients" }];
     let grid = Grid::of_lines(&caption, named, &heads[names.clone()], &columns, lines);
-    let shown =
-        DEFINITIONS.iter().filter(|(key, _)| grid.cells().any(|cell| cell.quantity == Some(key.name())));
-    let definitions: Vec<_> = shown.map(|(_, text)| text.to_string()).collect();
+    let is_shown = |quantity: &&Quantity| grid.cells().any(|cell| cell.quantity == Some(quantity.name));
+    let defined = Quantity::all().filter(|quantity| !quantity.legend.is_empty()).filter(is_shown);
+    let definitions: Vec<_> = defined.map(|quantity| quantity.legend.to_string()).collect();
     grid.with_findings(definitions)
 }
 
 fn times(is_deployed: bool, named: &NamedRows) -> Columns {
     let mut columns = vec![
-        value("rate", metric::THROUGHPUT_PER_S),
-        time("p50", metric::CLIENT_LATENCY_NS_P50),
-        time("p99", metric::CLIENT_LATENCY_NS_P99),
-        value("recovery", metric::RECOVERY_NS),
-        value("caught up", metric::CAUGHT_UP_NS),
-        value("detected", metric::DETECTION_NS),
-        value("back after", metric::CONVERGENCE_NS),
+        Column::number("rate", |cell: &ExactCell| cell.number(metric::THROUGHPUT_PER_S)),
+        time(metric::CLIENT_LATENCY_NS_P50),
+        time(metric::CLIENT_LATENCY_NS_P99),
+        value(metric::RECOVERY_NS),
+        value(metric::CAUGHT_UP_NS),
+        value(metric::DETECTION_NS),
+        value(metric::CONVERGENCE_NS),
     ];
-    columns.extend(named.details([
-        time("p50 at\nthe leader", metric::LEADER_LATENCY_NS_P50),
-        time("of writes\nalone", metric::WRITE_LATENCY_NS_P50),
-    ]));
+    columns.extend(named.details([time(metric::LEADER_LATENCY_NS_P50), time(metric::WRITE_LATENCY_NS_P50)]));
     if is_deployed {
         columns.push(Column::text("limited by", |cell| Some(RateLimit::of_cell(cell)?.name().into())));
     }
@@ -142,36 +103,41 @@ fn times(is_deployed: bool, named: &NamedRows) -> Columns {
 }
 
 fn costs(first: &ScenarioResult, only_links_take_time: bool, named: &NamedRows) -> Columns {
-    let mut columns = vec![value("messages", metric::MESSAGES_PER_COMMIT)];
-    columns.extend(named.details([over_floor(metric::MESSAGES_PER_COMMIT)]));
-    columns.extend(all_messages(named));
-    columns.extend([
-        value("sent", metric::BYTES_PER_COMMIT),
-        value("allocations", metric::ALLOCATIONS_PER_COMMIT),
-    ]);
-    if first.scenario.storage == StorageConfig::Wal {
-        columns.push(value("fsyncs", metric::SYNCS_PER_COMMIT));
+    let has_log = first.scenario.storage == StorageConfig::Wal;
+    let mut columns = Vec::new();
+    for key in Formula::costs_in(TimeBase::Virtual) {
+        let &Quantity { area, is_detail, .. } = key.quantity();
+        // The costs that take CPU time are those of cryptography, which has a table of its own.
+        if area == Area::Cpu || area == Area::Log && !has_log || is_detail && !named.is_detailed() {
+            continue;
+        }
+        columns.push(value(key));
+        columns.extend(named.details([over_floor(key)]));
+        if key == metric::MESSAGES_PER_COMMIT {
+            columns.extend(all_messages(named));
+        }
     }
+
     if only_links_take_time || named.is_detailed() {
-        columns.push(value("one-way\ndelays", metric::ROUNDS_PER_COMMIT));
+        columns.push(value(metric::ROUNDS_PER_COMMIT));
     }
     columns.extend(named.details([
         over_floor(metric::ROUNDS_PER_COMMIT),
-        value("leader's\nshare", metric::LEADER_BYTES_SHARE),
-        value("commands/\nproposal", metric::COMMANDS_PER_PROPOSAL),
-        value("busiest\ncard, in", metric::BUSIEST_CARD_IN_BYTES_PER_COMMIT),
-        value("busiest\ncard, out", metric::BUSIEST_CARD_OUT_BYTES_PER_COMMIT),
+        value(metric::LEADER_BYTES_SHARE),
+        value(metric::COMMANDS_PER_PROPOSAL),
+        value(metric::BUSIEST_CARD_IN_BYTES_PER_COMMIT),
+        value(metric::BUSIEST_CARD_OUT_BYTES_PER_COMMIT),
     ]));
     columns
 }
 
 fn short_costs(named: &NamedRows) -> Columns {
     let others = [metric::BYTES_PER_COMMIT, metric::ALLOCATIONS_PER_COMMIT, metric::FLUSHES_IN_SEQUENCE];
-    let messages = value("messages/commit", metric::MESSAGES_PER_COMMIT);
+    let messages = headed("messages/commit", metric::MESSAGES_PER_COMMIT);
     [messages]
         .into_iter()
         .chain(all_messages(named))
-        .chain(others.map(|key| value(key.quantity().head, key)))
+        .chain(others.map(|key| headed(key.quantity().head, key)))
         .collect()
 }
 
@@ -194,38 +160,34 @@ fn all_messages(named: &NamedRows) -> Option<Column<ExactCell>> {
 
 fn once() -> Columns {
     vec![
-        value("flushes in\nsequence", metric::FLUSHES_IN_SEQUENCE),
-        value("messages\nwhen idle", metric::IDLE_MESSAGES_PER_S),
-        value("failed\nhand-over", metric::FAILED_HAND_OVER_NS),
+        value(metric::FLUSHES_IN_SEQUENCE),
+        value(metric::IDLE_MESSAGES_PER_S),
+        value(metric::FAILED_HAND_OVER_NS),
         Column::new("messages for a read", messages_per_read),
     ]
 }
 
 fn cryptography() -> Columns {
-    let kinds = [
-        ("signatures", metric::SIGNATURES_PER_COMMIT),
-        ("verifications", metric::VERIFICATIONS_PER_COMMIT),
-        ("MACs", metric::MACS_PER_COMMIT),
-    ];
-    let used = |head, key| {
-        Column::new(head, move |cell: &ExactCell| {
+    let used = |key: &'static Key| {
+        Column::new(key.quantity().column, move |cell: &ExactCell| {
             cell.metric(key).filter(|one| one.value > 0.0).map(Shown::metric)
         })
     };
-    kinds.into_iter().flat_map(|(head, key)| [used(head, key), over_floor(key)]).collect()
+    let kinds = Formula::costs_in(TimeBase::Virtual).filter(|key| key.quantity().area == Area::Cpu);
+    kinds.flat_map(|key| [used(key), over_floor(key)]).collect()
 }
 
 fn spread() -> Columns {
     vec![
-        time("50 %", metric::SPREAD_50_NS_P50),
-        time("90 %", metric::SPREAD_90_NS_P50),
-        time("99 %", metric::SPREAD_99_NS_P50),
-        time("all", metric::SPREAD_100_NS_P50),
-        time("all, p99", metric::SPREAD_100_NS_P99),
-        value("complete", metric::COMPLETENESS_RATIO),
-        value("payloads/\ndelivery", metric::PAYLOAD_MESSAGES_PER_DELIVERY),
-        value("control/\ndelivery", metric::CONTROL_MESSAGES_PER_DELIVERY),
-        value("false\nsuspicions", metric::FALSE_SUSPICIONS),
+        time(metric::SPREAD_50_NS_P50),
+        time(metric::SPREAD_90_NS_P50),
+        time(metric::SPREAD_99_NS_P50),
+        time(metric::SPREAD_100_NS_P50),
+        time(metric::SPREAD_100_NS_P99),
+        value(metric::COMPLETENESS_RATIO),
+        value(metric::PAYLOAD_MESSAGES_PER_DELIVERY),
+        value(metric::CONTROL_MESSAGES_PER_DELIVERY),
+        value(metric::FALSE_SUSPICIONS),
     ]
 }
 
@@ -273,18 +235,22 @@ fn describe_load(cell: &ExactCell, has_rates: bool) -> String {
     }
 }
 
-fn value(head: &str, key: &Key) -> Column<ExactCell> {
+fn value(key: &Key) -> Column<ExactCell> {
+    headed(key.quantity().column, key)
+}
+
+fn headed(head: &str, key: &Key) -> Column<ExactCell> {
     let key = key.clone();
     Column::new(head, move |cell: &ExactCell| cell.metric(&key).map(Shown::metric))
 }
 
 /// Returns a column of times, which are only bounds if too many requests failed.
-fn time(head: &str, key: &'static Key) -> Column<ExactCell> {
-    Column::number(head, move |cell: &ExactCell| cell.number(key))
+fn time(key: &'static Key) -> Column<ExactCell> {
+    Column::number(key.quantity().column, move |cell: &ExactCell| cell.number(key))
 }
 
 fn over_floor(key: &Key) -> Column<ExactCell> {
-    value("÷ floor", &key.with(Variant::OverFloor))
+    headed("÷ floor", &key.with(Variant::OverFloor))
 }
 
 /// Lists the messages of a read in each way of reading.

@@ -20,24 +20,6 @@ const MIN_MEASURED_FACTOR: f64 = 1.5;
 /// The factor that stands for a difference from zero. Work that one row lacks would otherwise hide all else.
 const FACTOR_FROM_ZERO: f64 = 2.0;
 
-/// The metrics that an answer shows in another form wherever they exist, or that repeat one of its columns.
-const SHOWN_OTHERWISE: [&Key; 14] = [
-    metric::SUCCESS_RATIO,
-    metric::LEADER_LATENCY_NS_P50,
-    metric::LEADER_LATENCY_NS_P99,
-    metric::ROUNDS_PER_COMMIT,
-    metric::SPREAD_100_NS_P50,
-    metric::SPREAD_100_NS_P99,
-    metric::YOUNG_NS_PER_COMMIT,
-    metric::AGED_NS_PER_COMMIT,
-    metric::CONSENSUS_NS_MEAN,
-    metric::BEST_PER_S,
-    metric::AVAILABILITY_RATIO,
-    metric::COMMANDS_LOST,
-    metric::COMPLETENESS_RATIO,
-    metric::RESTART_NEEDED_SHARE,
-];
-
 type Value<'a> = (&'a ScenarioResult, Number);
 
 /// Returns a sentence on the largest differences, or `None` if there are none.
@@ -46,9 +28,7 @@ pub(super) fn largest(named: &NamedRows, grids: &[Grid]) -> Option<String> {
     if rows.len() < 2 {
         return None;
     }
-    let mut shown: BTreeSet<_> =
-        grids.iter().flat_map(Grid::cells).filter_map(|cell| cell.quantity).collect();
-    shown.extend(SHOWN_OTHERWISE.map(Key::name));
+    let shown: BTreeSet<_> = grids.iter().flat_map(Grid::cells).filter_map(|cell| cell.quantity).collect();
     let mut values = BTreeMap::<Key, Vec<Value>>::new();
     for row in rows {
         for (key, number) in comparable_numbers(row, &shown) {
@@ -99,6 +79,7 @@ fn comparable_numbers(row: &ScenarioResult, shown: &BTreeSet<&str>) -> BTreeMap<
         if is_headline
             && quantity.better != Better::Neither
             && !matches!(quantity.kind, Kind::Service | Kind::Stage)
+            && !quantity.is_shown_otherwise
             && !shown.contains(quantity.name)
             && !is_without_disk
         {

@@ -78,34 +78,34 @@ fn columns(noun: &str, named: &NamedRows) -> Vec<EventColumn> {
     let faults = || named.shown.iter().flat_map(|row| &row.faults);
     let has = |key| named.is_detailed() || faults().any(|fault| fault.metric(key).is_some());
     let mut columns = vec![
-        number("done after", "time until the change is done", metric::CHANGED_NS),
-        number("outage", "outage, the longest time without a commit", metric::UNAVAILABILITY_NS),
+        number("time until the change is done", metric::CHANGED_NS),
+        number("outage, the longest time without a commit", metric::UNAVAILABILITY_NS),
     ];
     if has(metric::UNAVAILABILITY_NS_P90) {
-        columns.push(number("p90", "p90 of the outages", metric::UNAVAILABILITY_NS_P90));
-        columns.push(number("longest", "longest outage", &metric::UNAVAILABILITY_NS.with(Variant::Highest)));
+        columns.push(number("p90 of the outages", metric::UNAVAILABILITY_NS_P90));
+        columns.push(headed("longest", "longest outage", &metric::UNAVAILABILITY_NS.with(Variant::Highest)));
     }
     if named.is_detailed() || faults().any(|fault| fault.lost > 0) {
-        columns.push(number("lost", "acknowledged writes that were lost", metric::COMMANDS_LOST));
+        columns.push(number("acknowledged writes that were lost", metric::COMMANDS_LOST));
     }
-    columns.push(number("p99", &format!("p99 during the {noun}"), metric::RESPONSE_NS_P99_DURING));
+    columns.push(number(&format!("p99 during the {noun}"), metric::RESPONSE_NS_P99_DURING));
     columns.push(column("rate", &format!("commits per second during the {noun}"), rate_during));
     columns.push(column("the replica", "what the replica with that disk did", |_, fault| {
         describe_replica(fault).map(Shown::text)
     }));
     if has(metric::STOPPED_SHARE) {
-        columns.push(column("new leader", "time until another replica leads", new_leader));
+        columns.push(column(
+            metric::NEW_LEADER_NS.quantity().column,
+            "time until another replica leads",
+            new_leader,
+        ));
     }
-    columns.push(number("snapshots", "bytes of snapshots sent", metric::SNAPSHOT_BYTES_SENT));
-    columns.push(number("messages", "messages for the change alone", metric::MESSAGES_PER_CHANGE));
+    columns.push(number("bytes of snapshots sent", metric::SNAPSHOT_BYTES_SENT));
+    columns.push(number("messages for the change alone", metric::MESSAGES_PER_CHANGE));
     // A timeline has one line, and so has room for what the absence of a replica costs.
     if named.is_detailed() || faults().any(|fault| fault.fault == TIMELINE) {
-        columns.push(time(
-            "caught up",
-            "time from the end until every replica has caught up",
-            metric::CAUGHT_UP_NS,
-        ));
-        columns.push(number("wasted", "bytes sent to replicas that were down", metric::BYTES_TO_DOWN));
+        columns.push(time("time from the end until every replica has caught up", metric::CAUGHT_UP_NS));
+        columns.push(number("bytes sent to replicas that were down", metric::BYTES_TO_DOWN));
     }
     let served = if counts_time(&named.shown) {
         "share of the time with commits"
@@ -113,23 +113,31 @@ fn columns(noun: &str, named: &NamedRows) -> Vec<EventColumn> {
         "requests served within the time-out"
     };
     columns.extend(named.details([
-        number("shortest", "shortest outage", &metric::UNAVAILABILITY_NS.with(Variant::Lowest)),
-        number("served", served, metric::AVAILABILITY_RATIO),
-        number("on time", &format!("requests at most {ON_TIME_DELAY_MS} ms late"), metric::ON_TIME_RATIO),
-        number("failed", "failed requests", metric::FAILED_REQUESTS),
-        time("first commit", "time until the first commit", metric::FIRST_COMMIT_NS),
-        time("recovered", "time until 95 % of the rate", metric::RECOVERED_NS),
-        time("drained", "time to drain the backlog", metric::BACKLOG_DRAIN_NS),
-        time("restart", "time to restart from the log", metric::RESTART_NS),
-        time("p99 before", &format!("p99 before the {noun}"), metric::RESPONSE_NS_P99_BEFORE),
-        column("serves reads", "whether that replica still served reads at the end", |_, fault| {
-            Some(Shown::text(format_cycle_share(fault.metric(metric::READS_ANSWERED_SHARE)?, "yes", "no")))
-        }),
-        number("held", "fsyncs held", metric::FLUSHES_HELD),
-        number("errors", "fsyncs failed", metric::FLUSHES_FAILED),
-        number("least time", "floor of the time until the change is done", metric::CHANGED_NS_FLOOR),
-        number("fewest", "Raft's floor of the messages for the change", metric::MESSAGES_PER_CHANGE_FLOOR),
-        number("CPU time", "the leader's CPU time", metric::LEADER_CPU_NS),
+        headed("shortest", "shortest outage", &metric::UNAVAILABILITY_NS.with(Variant::Lowest)),
+        number(served, metric::AVAILABILITY_RATIO),
+        number(&format!("requests at most {ON_TIME_DELAY_MS} ms late"), metric::ON_TIME_RATIO),
+        number("failed requests", metric::FAILED_REQUESTS),
+        time("time until the first commit", metric::FIRST_COMMIT_NS),
+        time("time until 95 % of the rate", metric::RECOVERED_NS),
+        time("time to drain the backlog", metric::BACKLOG_DRAIN_NS),
+        time("time to restart from the log", metric::RESTART_NS),
+        time(&format!("p99 before the {noun}"), metric::RESPONSE_NS_P99_BEFORE),
+        column(
+            metric::READS_ANSWERED_SHARE.quantity().column,
+            "whether that replica still served reads at the end",
+            |_, fault| {
+                Some(Shown::text(format_cycle_share(
+                    fault.metric(metric::READS_ANSWERED_SHARE)?,
+                    "yes",
+                    "no",
+                )))
+            },
+        ),
+        number("fsyncs held", metric::FLUSHES_HELD),
+        number("fsyncs failed", metric::FLUSHES_FAILED),
+        number("floor of the time until the change is done", metric::CHANGED_NS_FLOOR),
+        number("Raft's floor of the messages for the change", metric::MESSAGES_PER_CHANGE_FLOOR),
+        number("the leader's CPU time", metric::LEADER_CPU_NS),
     ]));
     columns
 }
@@ -142,13 +150,17 @@ fn column(
     (Heading::new(short, long), Box::new(cell))
 }
 
-fn number(short: &str, long: &str, key: &Key) -> EventColumn {
+fn number(long: &str, key: &Key) -> EventColumn {
+    headed(key.quantity().column, long, key)
+}
+
+fn headed(short: &str, long: &str, key: &Key) -> EventColumn {
     let key = key.clone();
     column(short, long, move |row, fault| fault_number(row, fault, &key).map(Shown::from))
 }
 
-fn time(short: &str, long: &str, key: &'static Key) -> EventColumn {
-    column(short, long, move |row, fault| time_with_count(row, fault, key))
+fn time(long: &str, key: &'static Key) -> EventColumn {
+    column(key.quantity().column, long, move |row, fault| time_with_count(row, fault, key))
 }
 
 /// Shows the median of a time that only some cycles may have reached, with their number unless all did.

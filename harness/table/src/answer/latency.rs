@@ -10,21 +10,21 @@ use super::{Answer, NamedRows, description_or};
 use crate::column::{Column, Shown};
 use crate::offered_rates;
 
-const PARTS: [(&str, &Key); 5] = [
-    ("submission", metric::SUBMISSION_NS_MEAN),
-    ("consensus", metric::CONSENSUS_NS_MEAN),
-    ("of which\nown fsync", metric::FSYNC_NS_MEAN),
-    ("application", metric::APPLICATION_NS_MEAN),
-    ("answer", metric::ANSWER_NS_MEAN),
+const PARTS: [&Key; 5] = [
+    metric::SUBMISSION_NS_MEAN,
+    metric::CONSENSUS_NS_MEAN,
+    metric::FSYNC_NS_MEAN,
+    metric::APPLICATION_NS_MEAN,
+    metric::ANSWER_NS_MEAN,
 ];
-const STAGES: [(&str, &Key); 7] = [
-    ("submission", metric::SUBMISSION_NS_MEAN),
-    ("replication", metric::REPLICATION_NS_MEAN),
-    ("quorum wait", metric::QUORUM_WAIT_NS_MEAN),
-    ("of which\nown fsync", metric::FSYNC_NS_MEAN),
-    ("application", metric::APPLICATION_NS_MEAN),
-    ("answer", metric::ANSWER_NS_MEAN),
-    ("their sum", metric::SERVICE_NS_MEAN),
+const STAGES: [&Key; 7] = [
+    metric::SUBMISSION_NS_MEAN,
+    metric::REPLICATION_NS_MEAN,
+    metric::QUORUM_WAIT_NS_MEAN,
+    metric::FSYNC_NS_MEAN,
+    metric::APPLICATION_NS_MEAN,
+    metric::ANSWER_NS_MEAN,
+    metric::SERVICE_NS_MEAN,
 ];
 const PARTS_LEGEND: &str = "Submission lasts until a replica accepts the command, consensus until that replica knows it \
     is committed, application until it is applied, and the answer until the client has it.";
@@ -66,8 +66,8 @@ fn details(named: &NamedRows) -> [Grid; 2] {
     let samples = Column::text("samples", |row: &ScenarioResult| {
         Some(row.metric(metric::RESPONSE_NS_MEAN)?.n.to_string())
     });
-    let stages = STAGES.map(|(head, key)| {
-        Column::new(head, move |row: &ScenarioResult| {
+    let stages = STAGES.map(|key| {
+        Column::new(key.quantity().column, move |row: &ScenarioResult| {
             row.metric(key).filter(|_| key != metric::FSYNC_NS_MEAN || has_fsync(row)).map(Shown::metric)
         })
     });
@@ -107,8 +107,8 @@ fn statistic_column(key: &'static Key) -> Column {
     })
 }
 
-fn part_column((head, key): (&str, &'static Key)) -> Column {
-    Column::text(head, move |row: &ScenarioResult| {
+fn part_column(key: &'static Key) -> Column {
+    Column::text(key.quantity().column, move |row: &ScenarioResult| {
         // A log in memory has no fsync.
         let part = row.metric(key).filter(|_| key != metric::FSYNC_NS_MEAN || has_fsync(row))?;
         let whole = row.metric(metric::SERVICE_NS_MEAN).filter(|whole| whole.value > 0.0)?;

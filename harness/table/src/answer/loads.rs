@@ -1,6 +1,6 @@
 //! The answers of phases of load: the response times under a constant load, and the course of a stress test.
 
-use consensus_bench_data::metric::{self, Key, Variant};
+use consensus_bench_data::metric::{self, Area, Formula, Key, TimeBase, Variant};
 use consensus_bench_data::results::{
     FEWEST_BEYOND, FOLLOWS_MARK, NO_OP, Number, NumberKind, PhaseResult, ScenarioResult,
 };
@@ -163,35 +163,34 @@ pub(super) fn measured_phase_details(named: &NamedRows) -> Vec<Grid> {
 
 /// Returns the costs of a commit in the measured phase.
 pub(super) fn per_commit(named: &NamedRows) -> Grid {
-    let mut columns = vec![
-        Column::headed("CPU time", metric::CPU_NS_PER_COMMIT),
-        Column::headed("messages", metric::MESSAGES_PER_COMMIT),
-    ];
-    columns.extend(
-        named.details([Column::headed("÷ floor", &metric::MESSAGES_PER_COMMIT.with(Variant::OverFloor))]),
-    );
-    if named.is_detailed() || named.shown.iter().any(|row| keeps_no_log(row)) {
-        columns.push(Column::headed("control\nmessages", metric::CONTROL_MESSAGES_PER_COMMIT));
+    let is_gossip = named.shown.iter().any(|row| keeps_no_log(row));
+    let mut columns = Vec::new();
+    for key in Formula::costs_in(TimeBase::Real) {
+        // Control messages are a main cost of gossip.
+        let is_main = !key.quantity().is_detail || is_gossip && key == metric::CONTROL_MESSAGES_PER_COMMIT;
+        if !is_main && !named.is_detailed() {
+            continue;
+        }
+        columns.push(match key.quantity().area {
+            Area::Log => storage_column(named, key),
+            _ => Column::below_caption(key),
+        });
+        columns.extend(named.details([Column::headed("÷ floor", &key.with(Variant::OverFloor))]));
     }
-    columns.extend([
-        Column::headed("sent", metric::BYTES_PER_COMMIT),
-        Column::headed("allocations", metric::ALLOCATIONS_PER_COMMIT),
-        storage_column(named, "fsyncs", metric::SYNCS_PER_COMMIT),
-    ]);
-    columns.extend(named.details([
-        storage_column(named, "logged", metric::LOG_BYTES_PER_COMMIT),
-        Column::headed("allocated", metric::ALLOCATED_BYTES_PER_COMMIT),
-        Column::headed("commands/\nproposal", metric::COMMANDS_PER_PROPOSAL),
-        Column::headed("messages/\nwake-up", metric::MESSAGES_PER_WAKE_UP),
-    ]));
+    columns.extend(
+        named.details(
+            [metric::COMMANDS_PER_PROPOSAL, metric::MESSAGES_PER_WAKE_UP].map(Column::below_caption),
+        ),
+    );
+
     Grid::of_rows("For each commit at this rate, wake-ups included", named, &columns)
         .with_findings(named.details([PER_COMMIT_LEGEND.into()]))
 }
 
 /// Returns a column that is empty for a row without a log on disk. The details also have what such a row asked for.
-pub(super) fn storage_column(named: &NamedRows, head: &str, key: &'static Key) -> Column {
+pub(super) fn storage_column(named: &NamedRows, key: &'static Key) -> Column {
     let is_detailed = named.is_detailed();
-    Column::number(head, move |row: &ScenarioResult| {
+    Column::number(key.quantity().column, move |row: &ScenarioResult| {
         row.number(key).filter(|_| is_detailed || row.fsync.is_some())
     })
 }

@@ -60,8 +60,8 @@ pub(super) fn search(first: &ScenarioResult, named: &NamedRows) -> Answer {
             let rate = Shown::from(row.number(metric::SUSTAINABLE_PER_S)?);
             Some(Shown { value: sustained_text(row)?, bounds: None, ..rate })
         }),
-        Column::headed("optimal", metric::OPTIMAL_PER_S),
-        Column::headed("maximum", metric::MAXIMUM_PER_S),
+        Column::below_caption(metric::OPTIMAL_PER_S),
+        Column::below_caption(metric::MAXIMUM_PER_S),
     ];
     let columns = columns.into_iter().chain((has_ramp || named.is_detailed()).then(average_column));
     let columns: Vec<_> = columns.chain([Column::metric(metric::SATURATED_CPU_NS_PER_COMMIT)]).collect();

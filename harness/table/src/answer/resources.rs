@@ -22,20 +22,20 @@ pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
         Column::metric(metric::RESPONSE_NS_P99),
         cpu_column(),
         Column::number("resident\nmemory", resident_memory),
-        Column::headed("heap", metric::OWN_HEAP_BYTES),
-        Column::headed("memory\ngrowth", metric::MEMORY_GROWTH_BYTES_PER_S),
+        Column::below_caption(metric::OWN_HEAP_BYTES),
+        Column::below_caption(metric::MEMORY_GROWTH_BYTES_PER_S),
     ];
     cpu_and_memory.extend(named.details([
-        Column::headed("most\nresident", metric::RSS_BYTES_MAX),
-        Column::headed("process", metric::CPU_PROCESS_CORES),
-        Column::headed("cluster", metric::CLUSTER_THREAD_CORES),
-        Column::headed("load", metric::GENERATOR_THREAD_CORES),
+        Column::below_caption(metric::RSS_BYTES_MAX),
+        Column::below_caption(metric::CPU_PROCESS_CORES),
+        Column::below_caption(metric::CLUSTER_THREAD_CORES),
+        Column::below_caption(metric::GENERATOR_THREAD_CORES),
     ]));
     let traffic = [
-        Column::headed("network", metric::TRANSPORT_BYTES_PER_S),
-        Column::headed("messages", metric::TRANSPORT_MESSAGES_PER_S),
-        storage_column(named, "log writes", metric::LOG_BYTES_PER_S),
-        storage_column(named, "fsyncs", metric::SYNCS_PER_S),
+        Column::below_caption(metric::TRANSPORT_BYTES_PER_S),
+        Column::below_caption(metric::TRANSPORT_MESSAGES_PER_S),
+        storage_column(named, metric::LOG_BYTES_PER_S),
+        storage_column(named, metric::SYNCS_PER_S),
     ];
     let no_storage =
         named.shown.iter().all(|row| row.fsync.is_none()) && !named.shown.iter().all(|row| keeps_no_log(row));

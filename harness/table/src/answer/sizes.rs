@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::{self, Key, Part};
+use consensus_bench_data::metric::{self, Key, Kind, Part};
 use consensus_bench_data::results::{
     Estimate, Metric, Scalability, ScalabilityCell, ScenarioResult, UslFit, groups_in,
 };
@@ -177,29 +177,22 @@ fn lowest_success_column() -> Column {
 pub(super) fn groups(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let counts =
         || named.shown.iter().flat_map(|&row| groups_in(row).into_iter().map(move |count| (row, count)));
-    let grid = |caption: &str, heads: &[&str], cell: &dyn Fn(&ScenarioResult, u64) -> Vec<Option<Shown>>| {
-        let cases =
-            counts().map(|(row, count)| Case { row, keys: vec![count.to_string()], cells: cell(row, count) });
-        Grid::listed(
-            caption,
-            named,
-            &["groups"],
-            heads,
-            cases.filter(|case| case.cells.iter().any(Option::is_some)),
-        )
+    let grid = |caption: &str, keys: &[&Key]| {
+        let case = |(row, count): (_, u64)| {
+            let number =
+                |key: &&Key| ScenarioResult::number(row, key.at(Part::Groups(count))).map(Shown::from);
+            Case { row, keys: vec![count.to_string()], cells: keys.iter().map(number).collect() }
+        };
+        let cases = counts().map(case).filter(|case| case.cells.iter().any(Option::is_some));
+        let heads: Vec<_> = keys.iter().map(|key| key.quantity().column).collect();
+        Grid::listed(caption, named, &["groups"], &heads, cases)
     };
-    let number =
-        |row: &ScenarioResult, count, key: &Key| row.number(key.at(Part::Groups(count))).map(Shown::from);
-    let costs = grid(
-        "What each idle group costs",
-        &["heap", "resident\nmemory", "CPU time\nper second"],
-        &|row, count| metric::GROUPS[..3].iter().map(|key| number(row, count, key)).collect(),
-    );
-    let times = grid(
-        "Response times of the one busy group, and of single commands to idle groups",
-        &["busy p50", "busy p99", "idle p50", "idle p99"],
-        &|row, count| metric::GROUPS[3..].iter().map(|key| number(row, count, key)).collect(),
-    );
+
+    let (of_times, of_costs): (Vec<&Key>, Vec<&Key>) =
+        metric::GROUPS.iter().partition(|key| key.quantity().kind == Kind::Response);
+    let costs = grid("What each idle group costs", &of_costs);
+    let times =
+        grid("Response times of the one busy group, and of single commands to idle groups", &of_times);
     let not_run = counts().filter_map(|(row, count)| {
         Some(format!(
             "{} did not run with {count} groups: it {}.",

@@ -5,7 +5,6 @@ use consensus_bench_data::metric;
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::scenario::Lifespan;
 use consensus_bench_data::summary::{fewer_clients, fixed_commands, was_cut_short};
-use consensus_bench_run::workloads::COUNTS;
 
 use super::grid::Grid;
 use super::{Answer, NamedRows, description_or};
@@ -52,7 +51,7 @@ pub(super) fn long_life(first: &ScenarioResult, named: &NamedRows) -> Answer {
         }),
         Column::metric(metric::SETTLED_HEAP_BYTES),
         Column::metric(metric::LONGEST_PAUSE_NS),
-        Column::headed("after", metric::LONGEST_PAUSE_AFTER_COMMANDS),
+        Column::below_caption(metric::LONGEST_PAUSE_AFTER_COMMANDS),
         Column::text("in", |row: &ScenarioResult| row.record.paused_in.as_deref().map(printable)),
     ];
     columns.extend(named.details([metric::LIFE_AGE_NS, metric::AGEING_FACTOR].map(Column::metric)));
@@ -88,7 +87,7 @@ pub(super) fn workload(first: &ScenarioResult, named: &NamedRows) -> Answer {
         metric::HELD_HEAP_BYTES,
         metric::WAIT_NS_MEAN,
     ];
-    keys.extend(named.details(COUNTS.into_iter().filter(|key| !keys.contains(key))));
+    keys.extend(named.details(metric::WORKLOAD_COUNTS.iter().copied().filter(|key| !keys.contains(key))));
     let columns: Vec<_> = keys.into_iter().map(Column::metric).collect();
     Answer {
         about: description_or(first, "the costs of a workload"),

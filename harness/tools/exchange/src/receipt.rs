@@ -24,13 +24,6 @@ use consensus_bench_data::scenario::{Hooks, Scenario};
 use consensus_bench_data::sharing::shared;
 use consensus_bench_data::stored::StoredWork;
 
-/// The metrics whose ratios between interleaved protocols should be reproducible on other machines.
-const RATIO_METRICS: [&Key; 4] = [
-    metric::RESPONSE_NS_P50,
-    metric::CPU_NS_PER_COMMIT,
-    metric::MESSAGES_PER_COMMIT,
-    metric::BYTES_PER_COMMIT,
-];
 /// The factor by which a ratio's interval is widened on each side, because the interval of one run does not include the
 /// variation between runs.
 const RUN_TO_RUN_FACTOR: f64 = 1.1;
@@ -125,13 +118,14 @@ impl ReceiptRow {
             .take(1)
             .filter(|base| base.protocol != row.protocol && is_interleaved(base) && is_interleaved(row));
         let ratios_to = |base: &ScenarioResult| {
-            let ratio = |key: &&Key| {
+            let ratio = |key: &Key| {
                 let headline = |row: &ScenarioResult| {
                     stored_metric(row, &row.number(key).filter(|number| number.kind.is_value())?.metric.key)
                 };
                 Some((key.to_string(), ValueWithInterval::ratio(headline(row)?, headline(base)?)?))
             };
-            (base.protocol.clone(), RATIO_METRICS.iter().filter_map(ratio).collect())
+            let keys = metric::all_keys().filter(|key| key.quantity().is_in_receipts);
+            (base.protocol.clone(), keys.filter_map(ratio).collect())
         };
         ReceiptRow {
             protocol: row.protocol.clone(),

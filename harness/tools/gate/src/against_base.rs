@@ -8,9 +8,10 @@ use consensus_bench_compare::benchmark::{Benchmark, CountedRows};
 use consensus_bench_compare::findings::{describe_unsupported, row_finding};
 use consensus_bench_compare::pairing::{Pairing, harnesses_differ};
 use consensus_bench_data::exact_values::row_of;
+use consensus_bench_data::metric::WORKLOAD_COUNTS;
 use consensus_bench_data::results::{Outcome, ScenarioResult, reason_not_to_compare};
 use consensus_bench_run::suite::Suite;
-use consensus_bench_run::workloads::{COUNTS, Workload};
+use consensus_bench_run::workloads::Workload;
 
 use crate::counting::{Counts, reason_not_simulated};
 use crate::error::GateError;
@@ -98,7 +99,7 @@ impl Gate<'_> {
             protocols.flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();
         self.record_names(
             Tier::Exact,
-            rows.iter().flat_map(|row| COUNTS.map(|key| (row.as_str(), key.name()))),
+            rows.iter().flat_map(|row| WORKLOAD_COUNTS.iter().map(|key| (row.as_str(), key.name()))),
         );
     }
 

@@ -11,7 +11,7 @@ use consensus_bench_compare::observer::Observer;
 use consensus_bench_compare::pairing::{CompareOptions, Pairing};
 use consensus_bench_compare::policy::metric_names;
 use consensus_bench_compare::stages::compare;
-use consensus_bench_compare::timings::PAIRED_METRICS;
+use consensus_bench_compare::timings::BlockQuantity;
 use consensus_bench_compare::view::Value;
 use consensus_bench_process::named_manifests;
 use consensus_bench_process::output::note;
@@ -33,8 +33,8 @@ impl Gate<'_> {
             // With manifests, identical copies of this program may start different replica programs.
             Some(built) if named_manifests::all().is_empty() && is_same_program(&built.base, &built.head) => {
                 let [_, protocols] = Listings::of(&built)?.with_closed_loops();
-                let judged =
-                    protocols.iter().filter(|name| self.is_reached(name)).count() * PAIRED_METRICS.len();
+                let judged = protocols.iter().filter(|name| self.is_reached(name)).count()
+                    * BlockQuantity::LOAD_QUANTITIES.len();
                 let notes =
                     vec!["base and head are the same program, byte for byte: nothing was measured".into()];
                 Ok(TierReport { judged, notes, ..TierReport::new(Tier::Paired) })

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use consensus_bench_data::metric::WORKLOAD_COUNTS;
 use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_load::interrupt;
 use consensus_bench_owned::Temporary;
@@ -10,7 +11,6 @@ use consensus_bench_process::trouble::Trouble;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::job::Limits;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_run::workloads::COUNTS;
 use consensus_bench_schedules::{FINDINGS, Hang};
 use consensus_bench_store::Store;
 
@@ -331,7 +331,8 @@ pub(crate) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
                 let workloads = policy.listed_workloads()?;
                 let rows: Vec<String> =
                     names.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();
-                let of_workloads = rows.iter().flat_map(|row| COUNTS.map(|key| (row.as_str(), key.name())));
+                let of_workloads =
+                    rows.iter().flat_map(|row| WORKLOAD_COUNTS.iter().map(|key| (row.as_str(), key.name())));
                 policy.check_names(path, Tier::Exact, committed.metrics().chain(of_workloads))?;
             }
         }

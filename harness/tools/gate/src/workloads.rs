@@ -2,7 +2,8 @@
 
 use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::metric::Key;
-use consensus_bench_run::workloads::{COUNTS, Costs, Workload, WorkloadOutcome};
+use consensus_bench_data::metric::WORKLOAD_COUNTS;
+use consensus_bench_run::workloads::{Costs, Workload, WorkloadOutcome};
 
 use consensus_bench_compare::committed::UnitAndDirection;
 use consensus_bench_compare::verdict::Fact;
@@ -53,7 +54,7 @@ fn named_counts(row: String, costs: &Costs) -> impl Iterator<Item = (String, Str
 
 /// Returns the key of a workload's count with this name.
 pub fn count_named(metric: &str) -> Option<&'static Key> {
-    COUNTS.into_iter().find(|key| key.name() == metric)
+    WORKLOAD_COUNTS.iter().copied().find(|key| key.name() == metric)
 }
 
 /// Returns the unit and direction of a workload's count.

@@ -3,6 +3,7 @@
 
 use consensus_bench_load::quantity;
 
+use super::short_loop::VIRTUAL_REMEDY;
 use super::{Number, NumberKind};
 use crate::metric;
 use crate::results::declared::{Form, Kind};
@@ -11,27 +12,6 @@ use crate::results::{ExactCell, Metric};
 use crate::scenario::ExactPlan;
 
 pub(super) const UNANSWERED: &str = "requests failed or ran into the client's time-out";
-
-/// The times in virtual time that every request of a cell enters.
-const OF_CELL: [&Key; 8] = [
-    metric::CLIENT_LATENCY_NS_MEAN,
-    metric::CLIENT_LATENCY_NS_P50,
-    metric::CLIENT_LATENCY_NS_P99,
-    metric::LEADER_LATENCY_NS_P50,
-    metric::LEADER_LATENCY_NS_P99,
-    metric::WRITE_LATENCY_NS_P50,
-    metric::SPREAD_100_NS_P50,
-    metric::SPREAD_100_NS_P99,
-];
-/// The times to reach a part of the replicas, which even a late update may have.
-const PARTIAL_SPREADS: [&Key; 6] = [
-    metric::SPREAD_50_NS_P50,
-    metric::SPREAD_50_NS_P99,
-    metric::SPREAD_90_NS_P50,
-    metric::SPREAD_90_NS_P99,
-    metric::SPREAD_99_NS_P50,
-    metric::SPREAD_99_NS_P99,
-];
 
 impl Number {
     /// Returns the success that must be shown beside a time, as in `60 % success`, or `None` if no request failed.
@@ -44,9 +24,8 @@ impl Number {
     /// metrics beside it.
     pub(super) fn with_success<'a>(mut self, find: impl Fn(&Key) -> Option<&'a Metric>) -> Number {
         let key = &self.metric.key;
-        let is_among = |keys: &[&Key]| keys.iter().any(|one| key.has_quantity_of(one));
-        let is_partial = is_among(&PARTIAL_SPREADS);
-        let is_of_cell = is_partial || is_among(&OF_CELL);
+        let is_partial = key.quantity().kind == Kind::PartialSpread;
+        let is_of_cell = is_partial || key.quantity().kind == Kind::SimulatedResponse;
         if !is_of_cell && !matches!(key.quantity().kind, Kind::Response | Kind::Service | Kind::Stage) {
             return self;
         }
@@ -64,7 +43,10 @@ impl Number {
             _ if key.has_quantity_of(metric::RESPONSE_NS_SD) => return self.into_absent(UNANSWERED),
             _ if is_partial => value >= ExactPlan::SPREAD_TIMEOUT.as_nanos() as f64,
             Form::Percentile(below) => is_of_cell && success < f64::from(below) / 1e4,
-            _ => is_among(&[metric::RESPONSE_NS_MEAN, metric::CLIENT_LATENCY_NS_MEAN]),
+            _ => {
+                key.has_quantity_of(metric::RESPONSE_NS_MEAN)
+                    || key.has_quantity_of(metric::CLIENT_LATENCY_NS_MEAN)
+            }
         };
         if is_bound { self.into_bound(NumberKind::AtLeast, value, UNANSWERED) } else { self }
     }
@@ -73,6 +55,7 @@ impl Number {
 impl ExactCell {
     /// Returns the metric with this name as a classified number.
     pub fn number(&self, name: impl AsRef<str>) -> Option<Number> {
-        Some(Number::of(self.metric(name)?).with_success(|key| self.metric(key)))
+        let find = |key: &Key| self.metric(key);
+        Some(Number::of(self.metric(name)?).with_success(find).despite_short_loop(find, VIRTUAL_REMEDY))
     }
 }

@@ -2,7 +2,7 @@
 
 use consensus_bench_compare::verdict::{FindingVerdict, Tier};
 use consensus_bench_compare::view::{Value, values};
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::Variant;
 use consensus_bench_table::distinct;
 
 use super::{Library, Proof};
@@ -10,26 +10,14 @@ use super::{Library, Proof};
 /// The most files that are named.
 const MAX_FILES: usize = 5;
 
-/// The counts that guarantees depend on.
-const OF_GUARANTEES: [&Key; 11] = [
-    metric::TOTAL_MESSAGES,
-    metric::TOTAL_FLUSHES,
-    metric::TOTAL_LOG_WRITES,
-    metric::TOTAL_SIGNATURES,
-    metric::TOTAL_SIGNATURE_CHECKS,
-    metric::MESSAGES_PER_COMMIT,
-    metric::ROUNDS_PER_COMMIT,
-    metric::SYNCS_PER_COMMIT,
-    metric::SIGNATURES_PER_COMMIT,
-    metric::VERIFICATIONS_PER_COMMIT,
-    metric::MACS_PER_COMMIT,
-];
-
 /// Returns the notes on the checks that have run.
 pub(super) fn on_proof(proof: &Proof) -> Vec<String> {
     let mut notes = Vec::new();
     let is_guarantee = |value: &Value<'_>| {
-        value.finding.metric().is_some_and(|key| OF_GUARANTEES.iter().any(|known| key.is(known)))
+        value
+            .finding
+            .metric()
+            .is_some_and(|key| key.quantity().backs_guarantee && key.variant() == Variant::Plain)
     };
     let fewer: Vec<String> = values(&proof.report)
         .filter(|value| value.finding.is_gain() && is_guarantee(value))

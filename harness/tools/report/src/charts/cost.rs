@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::{self, Key, Variant};
+use consensus_bench_data::metric::{self, Formula, Key, TimeBase, Variant};
 use consensus_bench_data::results::{ExactCell, ScenarioResult};
 use consensus_bench_table::read_notes;
 
@@ -14,40 +14,23 @@ use crate::material::{Material, Rows};
 const ABOUT: &str = "These counts come from virtual time, so they are the same on every machine. Dashed lines without \
                      marks show the floor: the theoretical minimum for that kind of protocol.";
 
-/// A cost that gets a chart.
-#[derive(Clone, Copy)]
-struct Cost {
-    /// The metric on the vertical axis.
-    metric: &'static Key,
-    /// The name of the cost in titles and on the axis.
-    label: &'static str,
-    /// The unit of the metric.
-    unit: &'static str,
+/// Returns the metrics that are drawn with their labels: the main costs of a commit, and the time that clients wait for it.
+fn costs() -> impl Iterator<Item = (&'static Key, String)> {
+    let main = Formula::costs_in(TimeBase::Virtual).filter(|key| !key.quantity().is_detail);
+    let labelled = main.map(|key| (key, key.quantity().head.replace('/', " per ")));
+    labelled.chain([(metric::CLIENT_LATENCY_NS_P50, "median latency of clients".into())])
 }
-
-/// The costs that are drawn.
-const COSTS: [Cost; 5] = [
-    Cost { metric: metric::MESSAGES_PER_COMMIT, label: "messages per commit", unit: "1" },
-    Cost { metric: metric::BYTES_PER_COMMIT, label: "bytes per commit", unit: "bytes" },
-    Cost { metric: metric::SYNCS_PER_COMMIT, label: "flushes per commit", unit: "1" },
-    Cost { metric: metric::SIGNATURES_PER_COMMIT, label: "signatures per commit", unit: "1" },
-    Cost { metric: metric::CLIENT_LATENCY_NS_P50, label: "median latency of clients", unit: "ns" },
-];
 
 /// Returns the card for all scenarios with exact counts.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
         for (topology, clients) in combinations(&rows) {
-            for cost in COSTS {
-                let chart = chart(&rows, &topology, clients, cost);
+            for (metric, label) in costs() {
+                let chart = chart(&rows, &topology, clients, metric, &label);
                 // A cost that is zero everywhere gets no chart.
                 if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > 0.0) {
-                    views.push(view(
-                        format!("{}: {topology}, clients {clients}", rows.title),
-                        cost.label,
-                        chart,
-                    ));
+                    views.push(view(format!("{}: {topology}, clients {clients}", rows.title), &label, chart));
                 }
             }
         }
@@ -84,8 +67,8 @@ fn combinations(rows: &Rows) -> Vec<(String, usize)> {
     all
 }
 
-fn chart(rows: &Rows, topology: &str, clients: usize, cost: Cost) -> ChartData {
-    let Cost { metric, label, unit } = cost;
+fn chart(rows: &Rows, topology: &str, clients: usize, metric: &Key, label: &str) -> ChartData {
+    let unit = metric.quantity().unit;
     let mut series = Vec::new();
     let mut floors: Vec<ChartSeries> = Vec::new();
     for result in rows.shown() {

@@ -19,20 +19,7 @@ const SECTIONS: [(&str, KeyFilter); 3] = [
             .any(|one| key.has_quantity_of(one))
     }),
     ("latency", |key| matches!(key.quantity().kind, Kind::Response | Kind::Service)),
-    ("resourceUsage", |key| RESOURCE_METRICS.iter().any(|one| key.has_quantity_of(one))),
-];
-const RESOURCE_METRICS: [&Key; 11] = [
-    metric::CPU_NS_PER_COMMIT,
-    metric::CPU_PROCESS_CORES,
-    metric::CPU_MACHINE_SHARE,
-    metric::CPU_CLUSTER_SHARE,
-    metric::CPU_PRESSURE_SHARE,
-    metric::RSS_BYTES_MAX,
-    metric::RSS_BYTES_ADDED,
-    metric::OWN_HEAP_BYTES,
-    metric::MESSAGES_PER_COMMIT,
-    metric::BYTES_PER_COMMIT,
-    metric::SYNCS_PER_COMMIT,
+    ("resourceUsage", |key| matches!(key.quantity().kind, Kind::Resource | Kind::Traffic)),
 ];
 
 /// A predicate that tells whether a quantity belongs in a section of an entry.
