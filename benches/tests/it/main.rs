@@ -10,6 +10,7 @@ mod calibration;
 #[cfg(target_os = "linux")]
 mod children;
 mod cli;
+mod closed_loops;
 mod combinations;
 mod conditions;
 mod deployments;
