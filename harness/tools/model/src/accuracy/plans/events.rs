@@ -53,6 +53,10 @@ pub(super) fn plan(plan: &mut Plan) {
             LEADER_CPU_NS,
         ],
     );
+    plan.excuse(
+        "the planted systems read through their log, so reads have no outage of their own",
+        &[READS_UNAVAILABILITY_NS],
+    );
     plan.excuse("the leader of a planted system changes only when it crashes", &[LEADER_ROTATES_SHARE]);
     plan.excuse(
         "only a server's disk fault is probed by reads, and that needs strace",

@@ -36,6 +36,17 @@ const FAR_PERCENTILES: [&Key; 2] = [RESPONSE_NS_P999, RESPONSE_NS_P9999];
 const OF_READS: [&Key; 4] =
     [READ_RESPONSE_NS_P50, READ_RESPONSE_NS_P99, WRITE_RESPONSE_NS_P50, WRITE_RESPONSE_NS_P99];
 
+const OF_BREAKDOWN: [&Key; 8] = [
+    SERVICE_NS_MEAN,
+    SUBMISSION_NS_MEAN,
+    REPLICATION_NS_MEAN,
+    QUORUM_WAIT_NS_MEAN,
+    CONSENSUS_NS_MEAN,
+    FSYNC_NS_MEAN,
+    APPLICATION_NS_MEAN,
+    ANSWER_NS_MEAN,
+];
+
 pub(super) fn load(plan: &mut Plan) {
     plan.add_each(&Property::ALL, |planted| responses(planted, LOAD));
     plan.add(work(plan, LOAD));
@@ -77,6 +88,7 @@ pub(super) fn excuse_phases(plan: &mut Plan) {
     plan.excuse(AS_IN_LOAD, &FAR_PERCENTILES);
     plan.excuse(AS_IN_LOAD, &OF_READS);
     plan.excuse(AS_IN_LOAD, &[BREAKING_POINT_PER_S, RECOVERY_NS]);
+    plan.excuse("the same code computes it in the kind `latency`, where it has its answer", &OF_BREAKDOWN);
     plan.excuse("it is a suggestion for the next run, and no measurement", &[ESTIMATED_CAPACITY_PER_S]);
     plan.excuse("the scheduler decides which messages a replica finds at once", &[MESSAGES_PER_WAKE_UP]);
     plan.excuse(ONLY_GOSSIP, &[CONTROL_MESSAGES_PER_COMMIT]);
