@@ -40,7 +40,7 @@ pub(crate) fn row_notes<'a>(
     if rows.shown().any(|result| result.outcome == Outcome::Interrupted) {
         notes.push("† marks an interrupted row: its numbers cover what ran until then".into());
     }
-    let piped = rows.shown().filter(|result| result.metric(metric::THROUGH_PIPE).is_some());
+    let piped = rows.shown().filter(|result| result.is_piped());
     notes.extend(piped.map(|result| format!("{}: {OF_PROGRAMS}", result.protocol)));
     let left_out = rows.shown().filter_map(|row| row.left_out_share()).max_by(f64::total_cmp);
     let excludes = numbers.any(|number| number.metric.key.variant() == Variant::OutsideStalls);

@@ -133,11 +133,10 @@ fn exclude_changing_orders(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRan
 fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
     let mut entries = Vec::new();
     let mut not_ranked = Vec::new();
-    let is_piped = |row: &ScenarioResult| row.metric(metric::THROUGH_PIPE).is_some();
-    let are_all_piped = group.rows.iter().all(|row| is_piped(row));
+    let are_all_piped = group.rows.iter().all(|row| row.is_piped());
     for row in &group.rows {
         match entry(row, key) {
-            Ok(_) if is_piped(row) && !are_all_piped => {
+            Ok(_) if row.is_piped() && !are_all_piped => {
                 let reason = "its times include a pipe to its program, unlike the other rows".into();
                 not_ranked.push(NotRanked { protocol: row.row_name(), reason });
             }

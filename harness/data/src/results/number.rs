@@ -27,7 +27,7 @@ use super::declared::{Form, Kind};
 use super::key::{Key, Part};
 use super::{Class, CurvePoint, KneeLimit, Knob, Metric, PhaseResult};
 use crate::metric;
-use crate::results::ScenarioResult;
+use crate::results::{ScenarioResult, System};
 use crate::scenario::{Clock, Work};
 
 /// A percentile above the median needs this many samples beyond it.
@@ -503,9 +503,7 @@ impl ScenarioResult {
     /// Returns the utilisation of the thread that all replicas share, if it is so high that requests queue inside the
     /// protocol.
     fn saturation(&self) -> Option<f64> {
-        // The messages of servers are not counted.
-        let is_library = self.metric(metric::MESSAGES_PER_COMMIT).is_some();
-        let shares_a_thread = is_library && self.scenario.placement.place.is_none();
+        let shares_a_thread = matches!(self.system, System::Library | System::Program);
         let busy = self.requests_in_stage(self.metric_value(metric::CPU_NS_PER_COMMIT)?)?.min(1.0);
         let in_protocol = self.requests_in_stage(self.metric_value(metric::RESPONSE_NS_P50)?)?;
         (shares_a_thread && busy >= SATURATED_UTILISATION && in_protocol >= 1.0).then_some(busy)

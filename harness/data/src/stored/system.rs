@@ -71,13 +71,9 @@ mod tests {
     }
 
     #[test]
-    fn an_older_row_loses_the_metrics_that_were_not_of_its_system() {
+    fn an_older_row_keeps_metrics_that_its_system_no_longer_gets() {
         let allocations = [Metric::measured(metric::ALLOCATIONS_PER_COMMIT, 9.0, None, 1)];
-
-        assert_eq!(read_with(&json!({ "metrics": allocations })).metrics, allocations);
-        assert_eq!(
-            read_with(&json!({ "metrics": allocations, "protocol": "raft-rs@processes" })).metrics,
-            []
-        );
+        let row = read_with(&json!({ "metrics": allocations, "protocol": "raft-rs@processes" }));
+        assert_eq!(row.metrics, allocations);
     }
 }

@@ -17,7 +17,6 @@ impl ScenarioResult {
         self.system = system_of(&self);
         self.served_nothing = served_nothing(&self.outcome);
         self.scenario.work = reconstruct_work(&self);
-        self.remove_absent_metrics();
         self
     }
 }

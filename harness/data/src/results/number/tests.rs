@@ -233,20 +233,15 @@ fn waiting_is_queueing_only_behind_other_requests() {
 
 #[test]
 fn a_busy_thread_queues_requests_inside_the_protocol() {
-    let queueing = |protocol: &str, cpu_ns, counted: &str| {
-        let values = [
-            ("throughput_per_s", 1e3),
-            ("response_ns_p50", 28e6),
-            ("cpu_ns_per_commit", cpu_ns),
-            (counted, 9.0),
-        ];
+    let queueing = |system, cpu_ns| {
+        let values = [("throughput_per_s", 1e3), ("response_ns_p50", 28e6), ("cpu_ns_per_commit", cpu_ns)];
         let metrics = values.map(|(name, value)| Metric::measured(&Key::parse(name), value, None, 1)).into();
-        ScenarioResult { protocol: protocol.into(), metrics, ..row() }.upgraded().queueing()
+        ScenarioResult { system, metrics, ..row() }.queueing()
     };
-    assert_eq!(queueing("pbft", 870e3, "messages_per_commit").unwrap(), "87 % busy");
-    assert_eq!(queueing("pbft", 500e3, "messages_per_commit"), None);
-    assert_eq!(queueing("pbft@processes", 870e3, "messages_per_commit"), None);
-    assert_eq!(queueing("etcd", 870e3, "bytes_per_commit"), None);
+    assert_eq!(queueing(System::Library, 870e3).unwrap(), "87 % busy");
+    assert_eq!(queueing(System::Library, 500e3), None);
+    assert_eq!(queueing(System::Processes, 870e3), None);
+    assert_eq!(queueing(System::Server, 870e3), None);
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub(super) enum Cell {
 
 /// Returns the quantities that have a column.
 pub(super) fn columns() -> impl Iterator<Item = &'static Quantity> {
-    Quantity::all().filter(|quantity| !quantity.head.is_empty())
+    Quantity::all().filter(|quantity| quantity.has_column())
 }
 
 impl Matrix {
