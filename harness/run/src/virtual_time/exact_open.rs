@@ -144,13 +144,14 @@ fn has_waited(record: &VirtualRecord, load: &VirtualOpenLoop, idle_response_s: f
     record.summary().p99_ns / 1e9 > idle_response_s + MIN_GROWTH * load.duration_s
 }
 
-/// Offers a load to a fresh cluster, and returns the growth of its backlog if that grows throughout.
+/// Offers a load to a fresh cluster, and returns the growth of its backlog if that keeps growing.
 ///
 /// The arrivals are constant here, because the queue of random ones hides a slight overload for a long time. The time-out
 /// is longer, because requests that are given up would limit the backlog.
 fn backlog_growth(cluster: &mut VirtualCluster, load: VirtualOpenLoop) -> Option<Metric> {
     let part_s = load.duration_s / FEWEST_FOR_RISE as f64;
-    let least_rise_s = (MIN_GROWTH * part_s).max(MIN_RISE_OF_IDLE * cluster.idle_response_s());
+    let idle_s = cluster.idle_response_s();
+    let least_rise_s = (MIN_GROWTH * part_s).max(MIN_RISE_OF_IDLE * idle_s);
     let timeout = load.timeout.saturating_add(Duration::from_secs_f64(MAX_OVERLOAD_FACTOR * load.duration_s));
     let part = VirtualOpenLoop { arrivals: Arrivals::Constant, duration_s: part_s, timeout, ..load };
 
@@ -168,13 +169,14 @@ fn backlog_growth(cluster: &mut VirtualCluster, load: VirtualOpenLoop) -> Option
         .map(|window| generator.ledger.take(window).requests.response.quantile(0.5))
         .collect();
     let (first_ns, last_ns) = (*medians_ns.first()?, *medians_ns.last()?);
-    // Under a heavy overload the rise ends early, at the time-out.
-    let reached_time_out = first_ns < last_ns && last_ns >= timeout.as_nanos() as f64;
-    if !rises_throughout(&medians_ns, least_rise_s * 1e9) && !reached_time_out {
-        return None;
+    // Under a heavier overload each batch is larger than the one before. All its requests are answered together, so
+    // the later ones wait less, and the rise is not steady.
+    let has_doubled = last_ns > 2.0 * first_ns + FEWEST_FOR_RISE as f64 * least_rise_s * 1e9;
+    let waited_share = (last_ns / 1e9 - idle_s) / load.duration_s;
+    if rises_throughout(&medians_ns, least_rise_s * 1e9) || has_doubled || waited_share > 1.0 {
+        return Some(Metric::exact(metric::BACKLOG_GROWTH_SHARE, waited_share));
     }
-    let elapsed_ns = (load.duration_s - part_s) * 1e9;
-    Some(Metric::exact(metric::BACKLOG_GROWTH_SHARE, (last_ns - first_ns) / elapsed_ns))
+    None
 }
 
 /// Marks all metrics as wall-clock numbers, because they derive from costs that were measured on a machine's clock.
