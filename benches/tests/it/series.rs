@@ -111,7 +111,7 @@ fn wan_membership_changes_keep_prior_latency_and_show_failures() {
     std::fs::write(place.path().join("s.toml"), scenario).unwrap();
     let row = &rows(&place, "--file s.toml --protocol raft-rs")[0];
     for change in &row.faults {
-        let before_ms = value(row, &format!("{}_response_ns_p99_before", change.fault)) / 1e6;
+        let before_ms = value(row, &format!("{}_response_ns_p99_before_max", change.fault)) / 1e6;
         assert_eq!(before_ms.round(), 142.0, "{}", change.fault);
     }
     let failed = value(row, "add_with_crash_failed_requests");
