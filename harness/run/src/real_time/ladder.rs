@@ -141,6 +141,17 @@ impl Ladder {
         !self.endurance_runs.is_empty() && self.saturating_rungs.is_empty()
     }
 
+    /// Returns the response time at which a cluster has recovered from a probe. While the maximum is looked for, even an
+    /// idle cluster may miss the latency target.
+    pub(super) fn recovered_s(&self) -> f64 {
+        let target_s = self.target.response_p99_ms / 1e3;
+        if self.saturating_rungs.is_empty() {
+            target_s
+        } else {
+            target_s.max(2.0 * self.criteria().unloaded_s)
+        }
+    }
+
     /// Returns whether the search for the sustainable rate is over.
     fn has_searched(&self) -> bool {
         self.steps.is_empty() || !self.saturating_rungs.is_empty()

@@ -63,7 +63,7 @@ impl ProbeRunner<'_> {
             }
             ladder.record(probe);
             if !self.scenario.target.holds(probe.p99_ns as u64, probe.success) {
-                await_recovery(self.pacer, &load, self.scenario);
+                await_recovery(self.pacer, &load, ladder.recovered_s());
                 break;
             }
         }
@@ -149,12 +149,11 @@ pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: PlannedProbe, seed
     (0..MAX_SEEDS).map(|later| seed.wrapping_add(later)).find(is_exact).unwrap_or(seed)
 }
 
-/// Waits, up to a limit, until a request is answered within the latency target again. Some systems keep working on
+/// Waits, up to a limit, until a request is answered within `in_time` seconds again. Some systems keep working on
 /// abandoned requests. The safety check would have to wait for that work, and an external cluster is reused by the next
 /// probe.
-fn await_recovery(pacer: &Pacer, load: &OpenLoop<'_>, scenario: &Scenario) {
+fn await_recovery(pacer: &Pacer, load: &OpenLoop<'_>, in_time: f64) {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
-    let in_time = scenario.target.response_p99_ms / 1e3;
     while Instant::now() < deadline && !interrupt::requested() {
         let asked = Instant::now();
         let left = deadline.saturating_duration_since(Instant::now());
