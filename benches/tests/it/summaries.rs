@@ -29,10 +29,10 @@ fn a_fault_has_its_outage_its_length_and_its_losses() {
 #[test]
 fn every_rate_above_the_capacity_has_only_bounds() {
     let scenario = "measure = { kind = 'exact', replicas = [3], clients = [1], commits = 1000, recovery = false, \
-                    rates_per_s = [2000, 3600, 4120, 6000, 16000], costs = { request_ns = 250000 } }";
+                    rates_per_s = [2000, 3600, 4120, 4600, 6000, 16000], costs = { request_ns = 250000 } }";
     let [said, _] = run(scenario, "raft-rs");
     for (rate, bounds) in
-        [(" 2.00k/s", 0), (" 3.60k/s", 0), (" 4.12k/s", 2), (" 6.00k/s", 2), (" 16.0k/s", 2)]
+        [(" 2.00k/s", 0), (" 3.60k/s", 0), (" 4.12k/s", 2), (" 4.60k/s", 2), (" 6.00k/s", 2), (" 16.0k/s", 2)]
     {
         let line = said.lines().find(|line| line.contains(rate)).unwrap();
         assert_eq!(line.matches('≥').count(), bounds, "{rate}: {said}");

@@ -30,6 +30,8 @@ const REQUEST_BYTES: f64 = 256.0;
 const MIN_GROWTH: f64 = 0.005;
 /// They must also rise by this share of the idle response time, by which the timing of batches alone can move a median.
 const MIN_RISE_OF_IDLE: f64 = 0.1;
+/// A cluster that keeps up makes no request of the last part wait for this share of the load's length.
+const MAX_WAITED_SHARE: f64 = 0.2;
 /// Up to this multiple of the capacity, no request times out while the growth is measured.
 const MAX_OVERLOAD_FACTOR: f64 = 4.0;
 
@@ -173,7 +175,7 @@ fn backlog_growth(cluster: &mut VirtualCluster, load: VirtualOpenLoop) -> Option
     // the later ones wait less, and the rise is not steady.
     let has_doubled = last_ns > 2.0 * first_ns + FEWEST_FOR_RISE as f64 * least_rise_s * 1e9;
     let waited_share = (last_ns / 1e9 - idle_s) / load.duration_s;
-    if rises_throughout(&medians_ns, least_rise_s * 1e9) || has_doubled || waited_share > 1.0 {
+    if rises_throughout(&medians_ns, least_rise_s * 1e9) || has_doubled || waited_share > MAX_WAITED_SHARE {
         return Some(Metric::exact(metric::BACKLOG_GROWTH_SHARE, waited_share));
     }
     None
