@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_data::metric::{self, Key, Kind, Part};
-use consensus_bench_data::results::{RunResults, ScenarioResult};
+use consensus_bench_data::results::{Number, NumberKind, RunResults, ScenarioResult};
 use serde_json::{Map, Value, json};
 
 use crate::export::exported_metrics;
@@ -80,10 +80,10 @@ fn entry_value(run: &RunResults, protocol: &str, rows: &[&ScenarioResult]) -> Va
     for (part, holds) in SECTIONS {
         let of_scenario = |row: &&ScenarioResult| {
             let wanted = |key: &Key| matches!(key.part(), Part::Whole | Part::Host(_)) && holds(key);
-            let metrics =
-                exported_metrics(row).map(|(metric, _)| metric).filter(|metric| wanted(&metric.key));
-            let metrics: Map<String, Value> =
-                metrics.map(|metric| (metric.key.to_string(), json!(metric.value))).collect();
+            let numbers = exported_metrics(row).filter(|(metric, _)| wanted(&metric.key));
+            let metrics: Map<String, Value> = numbers
+                .filter_map(|(metric, number)| Some((metric.key.to_string(), json_of(&number)?)))
+                .collect();
             (row.scenario.name.clone() + &row.variant_after("/"), Value::Object(metrics))
         };
         value[part] = Value::Object(rows.iter().map(of_scenario).collect());
@@ -96,12 +96,28 @@ fn entry_value(run: &RunResults, protocol: &str, rows: &[&ScenarioResult]) -> Va
     value
 }
 
+/// Returns a value as a number, a bound as a text such as `≥ 2.50 s`, and nothing for an absent number.
+fn json_of(number: &Number) -> Option<Value> {
+    match number.kind {
+        NumberKind::Absent => None,
+        kind if kind.is_value() => Some(json!(number.metric.value)),
+        _ => Some(json!(number.value_text())),
+    }
+}
+
 #[cfg(test)]
 mod tests {
-
     use consensus_bench_data::files;
+    use consensus_bench_data::results::Metric;
 
     use super::*;
+
+    #[test]
+    fn a_bound_is_no_number() {
+        let value = Number::of(&Metric::measured(metric::RESPONSE_NS_P50, 2.5e9, None, 100));
+        assert_eq!(json_of(&value), Some(json!(2.5e9)));
+        assert_eq!(json_of(&Number { kind: NumberKind::AtLeast, ..value }), Some(json!("≥ 2.50 s")));
+    }
 
     #[test]
     fn ttl_is_rounded_up_to_whole_seconds() {
