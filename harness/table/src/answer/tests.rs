@@ -134,6 +134,7 @@ fn details_of_counts_have_floors_cryptography_spread_and_growth() {
 #[test]
 fn details_of_scalability_have_efficiencies_and_fits() {
     let mut rounds = Vec::new();
+    let mut means = Vec::new();
     let laws =
         [(3, 40e3, 0.02, 1e-4, 6), (5, 30e3, 0.03, 0.0, 6), (7, 100.0, 0.0, 0.0, 6), (9, 10e3, 0.1, 0.0, 2)];
     for (replicas, lambda, sigma, kappa, points) in laws {
@@ -142,9 +143,12 @@ fn details_of_scalability_have_efficiencies_and_fits() {
             let rate = lambda * c / (1.0 + sigma * (c - 1.0) + kappa * c * (c - 1.0));
             let rounds_per_s = [0.97, 0.99, 1.0, 1.01, 1.03].map(|by| by * rate).into();
             rounds.push(CellRounds { replicas, clients, rounds_per_s });
+            let key = metric::RESPONSE_NS_MEAN.at(metric::Part::Loop { replicas, clients });
+            means.push(Metric::measured(&key, 1e9 * c / rate, None, 100));
         }
     }
-    let (found, metrics) = scalability(&rounds, 1);
+    let (found, mut metrics) = scalability(&rounds, 1);
+    metrics.extend(means);
     let row = ScenarioResult { scalability: Some(found), metrics, ..planned("{ kind = 'scalability' }") };
     insta::assert_snapshot!(text(&[row], Extent::Detailed));
 }

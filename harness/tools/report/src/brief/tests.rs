@@ -68,12 +68,16 @@ fn scalability_shows_measured_throughput_under_its_cluster_size() {
         result.protocol = protocol.into();
         result.scalability = Some(found);
         result.metrics = metrics;
+        for (clients, mean_ns) in [(1, 9e3), (16, 27e3)] {
+            let key = metric::RESPONSE_NS_MEAN.at(metric::Part::Loop { replicas, clients });
+            result.metrics.push(Metric::measured(&key, mean_ns, None, 100));
+        }
         result
     };
     let shown = brief_tables(&[of_size("abd", 5), of_size("pbft", 7)]);
-    // By Little's law 16 clients wait 16 / 516k s, and one client 1 / 100k s.
-    assert_eq!(cells_of(&shown, "abd"), ["5", "516k/s", "100 %", "16 clients", "31.0 µs", "10.0 µs"]);
-    assert_eq!(cells_of(&shown, "7"), ["1", "-", "100k/s", "-", "10.0 µs"], "{shown}");
+    // The response times are the measured ones, and not the clients divided by the rate.
+    assert_eq!(cells_of(&shown, "abd"), ["5", "516k/s", "100 %", "16 clients", "27.0 µs", "9.00 µs"]);
+    assert_eq!(cells_of(&shown, "7"), ["1", "-", "100k/s", "-", "9.00 µs"], "{shown}");
 
     let rows = [of_size("abd", 5), of_size("pbft", 7)];
     let short = tables_with_new_notes(&rows, Extent::Short, &mut BTreeSet::new());

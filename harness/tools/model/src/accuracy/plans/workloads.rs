@@ -66,7 +66,7 @@ pub(super) fn counts(plan: &mut Plan) {
 pub(super) fn times(plan: &mut Plan) {
     let constant = workload(plan, "constant-work", SMALL_WRITES).planting([(GROWTH, 1.0)]);
     plan.add(constant.expecting([value(TOTAL_CPU_NS, SMALL_COMMANDS * growing_work_ns(1, 1) as f64)]));
-    plan.excuse("it is counted in virtual time", &consensus_bench_run::workloads::COUNTS);
+    plan.excuse("it is counted in virtual time", WORKLOAD_COUNTS);
 
     if !plan.is(System::Library) {
         plan.excuse("the growth of a replica program is judged by the bytes that it sends", &[AGEING_FACTOR]);
