@@ -12,6 +12,7 @@ measure = { kind = "exact", replicas = [1], clients = [64], commits = 640, recov
 
 [[scenario]]
 name = "long_warm_up"
+timeout_ms = 700000
 measure = { kind = "exact", replicas = [1], clients = [1], warm_up_commits = 300, commits = 100, recovery = false }
 
 [[scenario]]
@@ -59,6 +60,14 @@ fn a_short_simulated_loop_has_the_rate_of_its_mean_delay() {
 fn requests_without_an_answer_time_out_in_a_simulated_warm_up_too() {
     let cell = only_cell(run("--scenario long_warm_up --protocol reference --set unanswered_percent=1"));
     assert_eq!(cell.metric(metric::SUCCESS_RATIO).unwrap().value, 0.99);
+}
+
+#[test]
+fn a_simulated_loop_without_memory_for_its_slowest_answers_has_a_bound() {
+    let cell = only_cell(run(&format!("--scenario simulated {TAIL} --set kept_bytes=60000")));
+
+    assert!(cell.commits < 5_000, "{}", cell.commits);
+    assert!(!cell.number(metric::THROUGHPUT_PER_S).unwrap().kind.is_value());
 }
 
 #[test]

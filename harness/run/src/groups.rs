@@ -387,8 +387,8 @@ async fn run_busy_and_idle(
     };
     let ((), idle) = tokio::try_join!(busy, idle)?;
 
-    let busy = running.take_requests().await;
-    running.stop().await;
+    let busy = running.take_requests().await?;
+    running.stop().await?;
     Ok((busy, idle))
 }
 

@@ -60,7 +60,7 @@ pub(super) struct Calibrate {
 
 #[derive(Subcommand)]
 pub(super) enum CalibrateCommand {
-    /// Checks every column against a library, a program and a server with planted answers
+    /// Checks every column against a library, a program and a server with known answers
     #[command(after_help = "Example: cargo consensus-bench calibrate accuracy --set work_us=100")]
     Accuracy(Accuracy),
     /// Measures this machine's noise, and how often it would make the gate raise a false alarm

@@ -94,7 +94,9 @@ pub(crate) fn measure_closed_block(
     let closed = launch_and_warm_up(job, clients, commits, burn, folder)?;
     let part = BlockShape::round(clients, commits / PARTS as u64);
     let parts = measure_closed(&closed, BlockShape { rounds: PARTS, patience: PATIENCE, ..part })?;
-    let single = closed.measure(BlockShape::round(1, commits / SINGLE_CLIENT_DIVISOR))?;
+    // A median needs no time for the slowest answers.
+    let alone = BlockShape::round(1, commits / SINGLE_CLIENT_DIVISOR);
+    let single = closed.measure(BlockShape { patience: Duration::ZERO, ..alone })?;
     require_safe(&closed.check()?)?;
 
     // Parts that were too short for the slowest answers have no rates of their own.
@@ -121,12 +123,15 @@ pub(crate) fn measure_saturated_block(
 ) -> Result<Block, RunError> {
     let closed = launch_and_warm_up(job, clients, commits, burn, folder)?;
     let shape = BlockShape { patience: PATIENCE, ..BlockShape::round(clients, commits) };
-    let MeasuredBlock { block, cpu_ns_per_commit, run_delay, .. } = measure_closed(&closed, shape)?;
+    let MeasuredBlock { block, cpu_ns_per_commit, run_delay, lasted } = measure_closed(&closed, shape)?;
     require_safe(&closed.check()?)?;
 
+    // Most of a block with slow answers lies outside its round.
+    let has_slow_answers = block.commands > shape.commands || block.implied_per_s.is_some();
+    let time = if has_slow_answers { lasted } else { block.took() };
     // This takes off too much if the waits of several threads overlap, or lie outside the round. But the time of a commit is
     // at least its CPU time.
-    let waited_share = run_delay.unwrap_or_default().div_duration_f64(block.took());
+    let waited_share = run_delay.unwrap_or_default().div_duration_f64(time);
     let own_ns =
         (1e9 / block.throughput_per_s() * (1.0 - waited_share)).max(cpu_ns_per_commit.unwrap_or(0.0));
     Ok(Block {

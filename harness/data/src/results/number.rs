@@ -503,6 +503,10 @@ impl ScenarioResult {
     /// Returns the utilisation of the thread that all replicas share, if it is so high that requests queue inside the
     /// protocol.
     fn saturation(&self) -> Option<f64> {
+        // The rate of a loop that was too short is only a bound.
+        if self.metric(metric::IMPLIED_PER_S).is_some() {
+            return None;
+        }
         let shares_a_thread = matches!(self.system, System::Library | System::Program);
         let busy = self.requests_in_stage(self.metric_value(metric::CPU_NS_PER_COMMIT)?)?.min(1.0);
         let in_protocol = self.requests_in_stage(self.metric_value(metric::RESPONSE_NS_P50)?)?;

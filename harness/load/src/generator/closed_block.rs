@@ -122,13 +122,10 @@ impl ClosedLoop {
             running.record_again(warm_up - warmed_up, commands, shape.rounds);
             requests.append(&running.record(shape, &mut rounds).await?);
         };
-        running.stop().await;
+        running.stop().await?;
 
-        let implied_per_s = if is_long_enough {
-            None
-        } else {
-            Some(self.waits(shape.clients).implied_per_s(shape.clients) * requests.counts.success())
-        };
+        let implied_per_s =
+            if is_long_enough { None } else { Some(self.waits(shape.clients).implied_per_s(shape.clients)) };
         Ok(ClosedBlock { commands, rounds, requests, implied_per_s })
     }
 }
@@ -144,6 +141,6 @@ impl RunningLoop {
         while rounds.len() < shape.rounds {
             rounds.extend(self.next_rounds(shape.limit).await?);
         }
-        Ok(self.take_requests().await)
+        self.take_requests().await
     }
 }

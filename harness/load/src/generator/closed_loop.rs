@@ -24,6 +24,9 @@ use crate::safety::Registers;
 use clients::{Clients, State};
 use rounds::Rounds;
 
+/// The longest wait for the last requests of a loop, during which its load may go on. A time-out of a minute fits into it.
+const LAST_REQUESTS_LIMIT: Duration = Duration::from_secs(65);
+
 /// The reason why a closed loop did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[allow(missing_docs)]
@@ -37,6 +40,11 @@ pub enum ClosedLoopError {
         /// The latest refusal, if any.
         last_error: String,
     },
+    /// A request was still open at the end, and its time-out is too long to wait for.
+    #[error(
+        "a request had no answer within {0:?}: lower the scenario's `timeout_ms`, so that it counts as timed out"
+    )]
+    Unanswered(Duration),
 }
 
 /// The clients of one cluster. They can run several times, and ids continue from one run to the next.
@@ -182,21 +190,32 @@ impl RunningLoop {
 
     /// Ends the rounds, and returns the requests that were due in them. The clients keep up the load until the last of
     /// these has ended, at the latest by its time-out.
-    pub async fn take_requests(&self) -> Tally<Histogram<u64>> {
+    pub async fn take_requests(&self) -> Result<Tally<Histogram<u64>>, ClosedLoopError> {
         let window = self.shared.state().end_rounds();
         let has_ended = |state: &mut State| window.is_none_or(|id| !state.ledger.is_open(id));
-        self.shared.wait_until(None, has_ended).await;
+        self.await_last_requests(has_ended).await?;
 
         let mut state = self.shared.state();
         state.rounds = None;
         let requests = window.and_then(|id| state.ledger.take(id));
-        requests.unwrap_or_else(|| Tally::up_to(self.shared.timeout))
+        Ok(requests.unwrap_or_else(|| Tally::up_to(self.shared.timeout)))
     }
 
     /// Stops the clients, and waits until no request is open.
-    pub async fn stop(&self) {
+    pub async fn stop(&self) -> Result<(), ClosedLoopError> {
         self.shared.state().stop();
-        self.shared.wait_until(None, |state| state.ledger.total().open() == 0).await;
+        self.await_last_requests(|state| state.ledger.total().open() == 0).await
+    }
+
+    async fn await_last_requests(
+        &self,
+        have_ended: impl Fn(&mut State) -> bool,
+    ) -> Result<(), ClosedLoopError> {
+        if self.shared.wait_until(Some(clock() + LAST_REQUESTS_LIMIT), have_ended).await {
+            Ok(())
+        } else {
+            Err(ClosedLoopError::Unanswered(LAST_REQUESTS_LIMIT))
+        }
     }
 
     /// Waits until there are `total` answers in all, of which the caller asked for the last `wanted`.

@@ -91,6 +91,9 @@ impl BatchLedger {
             self.waits.add(count, now_ns.saturating_sub(request.sent_ns), overtaken);
 
             let outcome = self.ledger.end(request, count, now_ns, answer).end.outcome;
+            if outcome != RequestOutcome::Answered {
+                self.waits.unanswered += count as f64;
+            }
             oldest.get_or_insert(outcome);
             if ended.end == numbers.end {
                 break;
@@ -142,6 +145,8 @@ impl BatchLedger {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Waits {
     requests: f64,
+    /// Those of the requests that were no commits.
+    unanswered: f64,
     sum_ns: f64,
     sum_of_squared_ns: f64,
     /// The sum of the squares of the places by which requests ended later or earlier than they were sent.
@@ -160,10 +165,15 @@ impl Waits {
         self.sum_of_squared_overtakes += count * overtaken * overtaken;
     }
 
-    /// Returns the requests per second that end if so many clients never idle, by Little's law. Unlike a count of answers,
+    /// Adds a time for which a client paused before its next request.
+    pub(crate) fn add_pause(&mut self, pause: Duration) {
+        self.sum_ns += pause.as_nanos() as f64;
+    }
+
+    /// Returns the commits per second if so many clients never idle, by Little's law. Unlike a count of answers,
     /// it needs no warm-up.
     pub fn implied_per_s(&self, clients: usize) -> f64 {
-        clients as f64 * self.requests * 1e9 / self.sum_ns.max(1.0)
+        clients as f64 * (self.requests - self.unanswered) * 1e9 / self.sum_ns.max(1.0)
     }
 
     /// Returns the variance of the waits divided by their mean. That is 0 for even waits, and approaches the slowest wait
@@ -176,6 +186,11 @@ impl Waits {
     /// Returns the [tail](Self::tail) on a clock that counts the requests that end. A pause of the cluster or of the machine
     /// holds all clients, and so adds nothing to it: only requests that are overtaken do.
     pub fn tail_commands(&self, clients: usize) -> f64 {
+        // Nobody overtakes a single client, so only its times show how seldom the slow answers come.
+        if clients == 1 {
+            return self.tail().as_secs_f64() * self.implied_per_s(1);
+        }
+
         // On that clock the mean wait is the number of clients.
         self.sum_of_squared_overtakes / (self.requests * clients as f64).max(1.0)
     }

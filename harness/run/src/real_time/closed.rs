@@ -46,8 +46,8 @@ impl RunningClients<'_> {
     pub fn stop(self) -> Result<Tally<Histogram<u64>>, RunError> {
         let running = self.running;
         let stopping = async move {
-            let requests = running.take_requests().await;
-            running.stop().await;
+            let requests = running.take_requests().await?;
+            running.stop().await?;
             Ok(requests)
         };
         self.closed.watch(stopping, ROUND_LIMIT)

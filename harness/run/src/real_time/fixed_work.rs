@@ -192,7 +192,12 @@ impl Runner<'_> {
 
             let cluster = &**self.closed.stage().cluster();
             let before = CoreUse::of(cluster);
-            let turn = measure_closed(self.closed, BlockShape { commands: planned - committed, ..shape })?;
+            let turn = measure_closed(self.closed, BlockShape { commands: planned - committed, ..shape });
+            // An interrupt may have cut the turn short.
+            if interrupt::requested() {
+                return Ok(None);
+            }
+            let turn = turn?;
             self.waited.push(CoreUse::of(cluster).share_waited_since(&before));
 
             // A turn that is still too short has used up the time of the round.

@@ -73,16 +73,23 @@ pub(crate) fn run(
             let before = CoreUse::of(&**closed.stage().cluster());
             for &clients in sweep.clients.iter().take_while(|_| !interrupt::requested()) {
                 progress.step(&format!("{replicas} replicas, {clients} clients"));
-                let mut on_error = |_: &RunError| closed.check_after_exit(job, &mut row.safety);
                 // In later passes, sizing only warms up the cluster.
-                let shape = shape_of_round(&closed, clients, sweep).inspect_err(&mut on_error)?;
+                let known = combinations.get(&(replicas, clients)).map(|known: &Combination| known.shape);
+                let block = shape_of_round(&closed, clients, sweep).and_then(|sized| {
+                    let shape = known.unwrap_or(sized);
+                    Ok((shape, closed.measure(BlockShape { rounds, ..shape })?))
+                });
+                // An interrupt may have cut the block short.
+                if interrupt::requested() {
+                    break;
+                }
+                let (shape, block) = block.inspect_err(|_| closed.check_after_exit(job, &mut row.safety))?;
+
                 let combination = combinations.entry((replicas, clients)).or_insert_with(|| Combination {
                     shape,
                     requests: Tally::up_to(scenario.timeout()),
                     implied_per_s: None,
                 });
-                let block =
-                    closed.measure(BlockShape { rounds, ..combination.shape }).inspect_err(on_error)?;
                 combination.include(&block);
                 measured.push(CellRounds { replicas, clients, rounds_per_s: block.rounds_per_s() });
             }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use consensus_bench_load::generator::LoopLength;
 use consensus_bench_load::ledger::{Ledger, Waits, WindowId};
+use consensus_bench_load::resources::thread_live_bytes;
 use protocol_core::{Answered, Time};
 
 use super::clients::{LONGEST_WAIT, STALL_TIMEOUT_S, VirtualClients};
@@ -22,6 +23,8 @@ const MAX_ROUNDS_AFTER_WINDOW: u64 = 4;
 const ABANDONED_WAIT: Duration = Duration::from_secs(60);
 /// The most commands to which a loop grows for its slowest answers.
 const MAX_LENGTHENED_COMMANDS: f64 = 500_000.0;
+/// The most memory that those commands may take, for which no run was admitted.
+const MAX_LENGTHENED_BYTES: f64 = 256e6;
 
 /// Clients that each send their next request when the previous one has ended.
 pub(super) struct VirtualClosedLoop<'a> {
@@ -35,6 +38,9 @@ pub(super) struct VirtualClosedLoop<'a> {
     latest_answer: Time,
     /// The waits of the requests that have ended since the window began.
     waits: Waits,
+    /// The live heap and the number of requests at the start of the loop.
+    heap_before: Option<i64>,
+    sent_before: u64,
 }
 
 /// The time for which clients wait for an answer.
@@ -68,6 +74,8 @@ pub(super) struct ClosedRecord {
     pub(super) implied_per_s: f64,
     /// The tail of those waits, in commands.
     tail_commands: f64,
+    /// The growth of the heap with each command, or 0 if it is unknown.
+    bytes_per_command: f64,
 }
 
 impl ClosedRecord {
@@ -78,12 +86,15 @@ impl ClosedRecord {
 
     /// Returns the length with which to repeat a loop that was too short, or `None` if it needs or can get no more.
     pub(super) fn longer_than(&self, length: LoopLength) -> Option<LoopLength> {
-        let wanted = LoopLength::for_tail(self.tail_commands, MAX_LENGTHENED_COMMANDS);
+        let affordable = MAX_LENGTHENED_COMMANDS.min(MAX_LENGTHENED_BYTES / self.bytes_per_command.max(1.0));
+        let wanted = LoopLength::for_tail(self.tail_commands, affordable);
         let longer = LoopLength {
             warm_up: wanted.warm_up.max(length.warm_up),
             measured: wanted.measured.max(length.measured),
         };
-        Some(longer).filter(|&longer| longer != length && !self.is_covered_by(length))
+        let grows = longer.warm_up + longer.measured > (length.warm_up + length.measured) * 11 / 10;
+        let suffices = self.is_covered_by(longer);
+        Some(longer).filter(|_| (suffices || grows) && !self.is_covered_by(length))
     }
 }
 
@@ -99,6 +110,8 @@ impl<'a> VirtualClosedLoop<'a> {
             first_answer: None,
             latest_answer: clients.now(),
             waits: Waits::default(),
+            heap_before: thread_live_bytes(),
+            sent_before: clients.submitted(),
             clients,
         };
         (0..count).for_each(|_| load.send(load.clients.now()));
@@ -166,7 +179,14 @@ impl<'a> VirtualClosedLoop<'a> {
         let per_s = self.waits.implied_per_s(self.count as usize);
         let tail_commands = if self.count > 1 { self.waits.tail().as_secs_f64() * per_s } else { 0.0 };
         let record = VirtualRecord { latencies: self.ledger.take(id), duration_ns, looks };
-        Ok(ClosedRecord { implied_per_s: per_s * record.counts().success(), record, tail_commands })
+        let grown_bytes = thread_live_bytes().zip(self.heap_before).map_or(0, |(now, before)| now - before);
+        let bytes_per_command = grown_bytes as f64 / (self.clients.submitted() - self.sent_before) as f64;
+        Ok(ClosedRecord {
+            implied_per_s: per_s * record.counts().success(),
+            record,
+            tail_commands,
+            bytes_per_command,
+        })
     }
 
     /// Lets the cluster finish the requests that their clients gave up. If it has dropped some, it must still answer others.
@@ -214,12 +234,15 @@ impl<'a> VirtualClosedLoop<'a> {
             _ => self.clients.wait()?,
         };
 
+        // One lost request is no stall, however long its client waits.
+        let (Patience::Timeout(timeout) | Patience::Deadline(timeout)) = self.patience;
+        let stall = Duration::from_secs(STALL_TIMEOUT_S).max(2 * timeout);
         let now = self.clients.now();
         if !answers.is_empty() {
             self.first_answer.get_or_insert(now);
             self.latest_answer = now;
-        } else if now >= self.latest_answer + Duration::from_secs(STALL_TIMEOUT_S) {
-            return Err(RunError::Stalled(STALL_TIMEOUT_S));
+        } else if now >= self.latest_answer + stall {
+            return Err(RunError::Stalled(stall.as_secs()));
         }
         Ok(answers.into_iter().map(Ending::Answer).chain(overdue))
     }

@@ -174,6 +174,7 @@ impl Combination<'_> {
         if is_too_short && let Some(longer) = closed.longer_than(length) {
             // The longer run may not repeat a violation.
             let safety = clients.check()?;
+            drop((clients, closed));
             let (cell, mut of_longer, events) = self.count_with(longer)?;
             of_longer.violations.extend(safety.violations);
             return Ok((cell, of_longer, events));

@@ -202,6 +202,7 @@ impl Clients {
             return;
         }
         state.pausing += 1;
+        state.ledger.waits.add_pause(PAUSE_AFTER_FAILURE);
         drop(state);
 
         self.runtime.spawn(async move {

@@ -184,3 +184,32 @@ async fn clients_that_ran_into_their_limit_send_nothing_more() {
     tokio::time::sleep(5 * PAUSE_AFTER_FAILURE).await;
     assert_eq!(clients.submitted(), 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_single_client_runs_until_it_has_met_its_slow_answers() {
+    let clients = planted(one_in_100_is_slow);
+    clients.commit(1, 100, LIMIT).await.unwrap();
+    let block = clients.measure(BlockShape::round(1, 3)).await.unwrap();
+
+    assert_near(block.throughput_per_s(), 1e3 / 2.99, 0.15);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_implied_rate_has_commits_and_the_pauses_after_failures() {
+    let clients =
+        planted(|number| if number.is_multiple_of(2) { Planted::AnswerAfterMs(1) } else { Planted::Refuse });
+    clients.commit(1, 100, LIMIT).await.unwrap();
+
+    assert_near(clients.waits(1).implied_per_s(1), 500.0, 0.01);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_out_of_an_hour_is_not_awaited() {
+    let plant = |number| if number == 5 { Planted::Swallow } else { Planted::AnswerAfterMs(100) };
+    let cluster = Arc::new(PlantedCluster { plant, seen: AtomicU64::new(0), swallowed: Holding::default() });
+    let clients =
+        ClosedLoop::new(cluster, Handle::current(), CommandMaker::plain(8), Duration::from_secs(3_600));
+
+    let error = clients.measure(BlockShape::round(2, 10)).await.unwrap_err();
+    assert!(error.to_string().contains("lower the scenario's `timeout_ms`"), "{error}");
+}
