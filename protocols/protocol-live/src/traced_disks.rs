@@ -331,6 +331,14 @@ mod tests {
             fs::read(self.folder.path().join(file)).map_or(0, |lines| lines.len())
         }
 
+        fn wait_until_held(&self) {
+            let deadline = Instant::now() + protocol_core::patient(Duration::from_secs(20));
+            while self.disks.effects(ReplicaId(0)).held == 0 {
+                assert!(Instant::now() < deadline, "no flush was held");
+                std::thread::sleep(POLL_INTERVAL);
+            }
+        }
+
         fn wait_for(&self, file: &str, more: usize) {
             let before = self.count(file);
             while self.count(file) < before + more {
@@ -343,6 +351,7 @@ mod tests {
     fn flushes_stall_until_the_disk_heals() {
         let Some(mut writer) = Writer::start() else { return };
         writer.inject(DiskFault::Stall).unwrap();
+        writer.wait_until_held();
         let before = writer.count("done");
         std::thread::sleep(Duration::from_millis(300));
         assert!(writer.count("done") <= before + 1, "one may have been over when it was held");
@@ -359,11 +368,7 @@ mod tests {
         let Some(mut writer) = Writer::with_script(script) else { return };
         writer.wait_for("data", 1);
         writer.inject(DiskFault::Stall).unwrap();
-        let deadline = Instant::now() + protocol_core::patient(Duration::from_secs(20));
-        while writer.disks.effects(ReplicaId(0)).held == 0 {
-            assert!(Instant::now() < deadline, "no write was held");
-            std::thread::sleep(POLL_INTERVAL);
-        }
+        writer.wait_until_held();
         let before = writer.count("data");
         writer.wait_for("done", 5);
         assert_eq!(writer.count("data"), before, "only the synchronous file stalls");
