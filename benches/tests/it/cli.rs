@@ -506,7 +506,7 @@ fn hooks_run_around_each_protocol_and_a_failing_one_stops_the_run() {
 #[test]
 fn post_hooks_clean_up_after_a_set_up_that_did_not_end() {
     let post = "'test -s \"$CONSENSUS_BENCH_RESULTS\" && echo $CONSENSUS_BENCH_OUTCOME > cleaned'";
-    for (pre, outcome) in [("'true', 'false'", "failed\n"), ("'kill -INT $PPID; sleep 50'", "interrupted\n")]
+    for (pre, outcome) in [("'true', 'false'", "failed\n"), ("'kill -TERM $PPID; sleep 50'", "interrupted\n")]
     {
         let hooks = format!("name = \"brief\"\n[scenario.hooks]\npre = [{pre}]\npost = [{post}]\n");
         let place = Place::with("hooked.toml", SCENARIOS.replacen("name = \"brief\"\n", &hooks, 1));
