@@ -194,7 +194,7 @@ fn manifest_facts(run: &RunResults) -> Facts {
 
 /// Returns the facts of all runs of one side. The rows of a baseline may come from several commits.
 fn merged_facts(side: &Material) -> Option<Facts> {
-    let mut runs = side.stored().into_iter().map(|run| manifest_facts(&run));
+    let mut runs = side.stored().into_iter().map(manifest_facts);
     let mut all = runs.next()?.map(|(name, value)| (name, BTreeSet::from([value])));
     for run in runs {
         for ((_, values), (_, value)) in all.iter_mut().zip(run) {
