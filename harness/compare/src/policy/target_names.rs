@@ -29,8 +29,10 @@ impl Policy {
 /// Returns the metrics that a real run may have.
 fn possible_metrics(job: &Job) -> Vec<String> {
     let after = |part: Part, keys: &[&Key]| keys.iter().map(|key| key.at(part.clone())).collect::<Vec<_>>();
-    let longest_outage = metric::UNAVAILABILITY_NS.with(Variant::Highest);
-    let of_faults = [metric::FAULTS, &[&longest_outage]].concat();
+    let with_extremes =
+        |key: &&Key| [Variant::Plain, Variant::Lowest, Variant::Highest].map(|variant| key.with(variant));
+    let of_faults: Vec<Key> = metric::FAULTS.iter().flat_map(with_extremes).collect();
+    let of_faults: Vec<&Key> = of_faults.iter().collect();
     let own: Vec<Key> = match &job.scenario.work {
         Work::Groups { counts } => {
             counts.iter().flat_map(|&count| after(Part::Groups(count), metric::GROUPS)).collect()
