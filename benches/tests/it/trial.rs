@@ -52,7 +52,11 @@ fn on<'a>(found: &'a SideBySide, metric: &str) -> &'a Effect {
 
 #[test]
 fn a_setting_known_to_be_bad_is_worse_and_undoing_it_is_better_again() {
-    let trial = trial("raft-rs", &counted(StorageConfig::Memory, vec![]), Goal::MaxThroughput);
+    // The setting costs CPU time, which limits the rate only with this many clients.
+    let mut scenario = counted(StorageConfig::Memory, vec![]);
+    let Work::Exact(plan) = &mut scenario.work else { unreachable!() };
+    plan.clients = vec![256];
+    let trial = trial("raft-rs", &scenario, Goal::MaxThroughput);
     let worse = compared(&trial, &[("max_size_per_msg_bytes", 0.0)]);
     assert_eq!(worse.verdict, TrialVerdict::Worse, "{worse:?}");
     let bad = set(&[("max_size_per_msg_bytes", 0.0)]);
