@@ -97,7 +97,8 @@ fn process_clock_ns(_process: u32) -> Option<u64> {
     None
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 pub(super) mod tests {
     use std::io::{Read, Write};
     use std::process::{Child, Command, Stdio};

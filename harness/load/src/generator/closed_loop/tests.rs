@@ -24,9 +24,12 @@ enum Planted {
     Swallow,
 }
 
+/// A function from the number of a request to what happens to it.
+type Plant = fn(u64) -> Planted;
+
 /// A cluster that treats the request with each number as `plant` says.
 struct PlantedCluster {
-    plant: fn(u64) -> Planted,
+    plant: Plant,
     seen: AtomicU64,
     swallowed: Holding,
 }
@@ -67,7 +70,7 @@ fn clients_of(cluster: Arc<dyn Cluster>) -> ClosedLoop {
     ClosedLoop::new(cluster, Handle::current(), CommandMaker::plain(8), TIMEOUT)
 }
 
-fn planted(plant: fn(u64) -> Planted) -> ClosedLoop {
+fn planted(plant: Plant) -> ClosedLoop {
     clients_of(Arc::new(PlantedCluster { plant, seen: AtomicU64::new(0), swallowed: Holding::default() }))
 }
 
@@ -96,7 +99,7 @@ async fn even_delays_need_no_longer_block() {
 async fn a_tail_gives_the_rate_of_the_mean_delay_however_short_the_block() {
     let one_in_10_is_slow =
         |number: u64| Planted::AnswerAfterMs(if number.is_multiple_of(10) { 200 } else { 1 });
-    let cases: [(fn(u64) -> Planted, usize, f64); 3] =
+    let cases: [(Plant, usize, f64); 3] =
         [(one_in_100_is_slow, 64, 2.99e6), (one_in_100_is_slow, 4, 2.99e6), (one_in_10_is_slow, 256, 20.9e6)];
     for (plant, count, mean_ns) in cases {
         let block = planted(plant).measure(BlockShape::round(count, 128)).await.unwrap();
