@@ -4,10 +4,10 @@
 //! planted property × kind of system × runner × clock ──► an experiment ──► every metric beside its planted value
 //! ```
 //!
-//! One set of [parameters](Parameters) drives a library, a replica program and a server. A true value follows from the
+//! One set of parameters drives a library, a replica program and a server. A true value follows from the
 //! parameters and the load by arithmetic, and never from another measurement.
 //!
-//! A cell is a metric with a column at a [site](site::Site). It has a planted answer, or a reason why it has none.
+//! A cell is a metric with a column at a site. It has a planted answer, or a reason why it has none.
 
 mod answer;
 mod check;
