@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const SEARCH_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A clock of the CPU time that some processes and their descendants use. It is cheap enough to be read every
-/// millisecond, because it finds new descendants only when it is asked to [`search`](FamilyClock::search).
+/// millisecond, because it finds new descendants only when it is asked to `search`.
 #[derive(Clone, Debug)]
 pub struct FamilyClock {
     roots: Vec<u32>,
