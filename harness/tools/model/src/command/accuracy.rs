@@ -15,7 +15,7 @@ use crate::accuracy::{Finding, Matrix, Parameters, Report, Systems, format_repor
 #[derive(Args)]
 pub struct Accuracy {
     /// Runs all experiments whose name contains one of these, such as `virtual`, `real` or `fixed_work/server`. By
-    /// default a selection runs, which takes under five minutes
+    /// default a selection runs
     #[arg(value_name = "FILTER")]
     filters: Vec<String>,
     /// Sets a known value, as NAME=VALUE: work_us, delay_us, tail_us, tail_percent, failing_percent, unanswered_percent,
