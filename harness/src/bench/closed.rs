@@ -280,7 +280,7 @@ pub(super) fn launch_checked(job: &Job, folder: &Path) -> Result<ClosedStage, St
     Ok(stage)
 }
 
-/// What a closed loop showed beside the times that Criterion keeps.
+/// The measurements of a closed loop beside the times that Criterion keeps.
 pub(super) struct LoopRecord {
     /// The share of the time in which other programs occupied the cluster's core.
     waited_share: f64,

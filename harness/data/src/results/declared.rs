@@ -78,7 +78,7 @@ impl PartialEq for Quantity {
     }
 }
 
-/// What a cost is paid in. Each area is a column in the grid of a comparison.
+/// The resource or the time in which a cost is paid. Each area is a column in the grid of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs)]
 pub enum Area {

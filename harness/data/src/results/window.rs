@@ -6,7 +6,7 @@ use protocol_core::{Counters, Floors, MessageKind, Traffic};
 use super::key::Key;
 use super::metrics;
 
-/// What happened in a period of load. Whatever was not observed is `None`, and so is every metric that needs it.
+/// The counts of a period of load. Whatever was not observed is `None`, and so is every metric that needs it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Window {
     /// The length of the period.

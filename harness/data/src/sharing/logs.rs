@@ -3,7 +3,7 @@
 /// The marks between which a message quotes a node's log. `ChildOutput::as_log` writes them.
 const LOG_START: &str = "its log: «";
 const LOG_END: char = '»';
-/// What takes the place of a log.
+/// The text that takes the place of a log.
 const LEFT_OUT: &str = "its log is left out";
 
 /// The beginnings of output that is quoted without marks: that of replica programs, and of nodes in older results.

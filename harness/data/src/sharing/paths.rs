@@ -11,9 +11,9 @@ const SYSTEM_FOLDERS: [&str; 2] = ["/proc/", "/sys/"];
 const BEFORE_PATH: &str = "`'\"(=[{,:;>|@“‘«";
 /// The characters besides white space that end the last part of a path.
 const AFTER_PATH: &str = "`'\"<>,:;&)]”»";
-/// What no path goes beyond: the end of a line, of a quotation or of an element.
+/// The characters that end every path: the end of a line, of a quotation or of an element.
 const HARD_ENDS: [&str; 7] = ["\n", "`", "\"", "<", "”", "»", "&quot;"];
-/// What ends a clause, and so is in a path only if the folder is found on this machine.
+/// The punctuation that ends a clause, and so is in a path only if the folder is found on this machine.
 const CLAUSE_ENDS: [&str; 5] = [": ", "; ", ", ", "' ", " | "];
 /// The longest name of a folder that file systems allow.
 const MAX_NAME_BYTES: usize = 255;

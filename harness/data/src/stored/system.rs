@@ -8,7 +8,7 @@ use crate::scenario::TransportKind;
 const PRODUCTS: [&str; 6] = ["etcd", "nats", "rabbitmq", "redis", "serf", "zookeeper"];
 /// The end of the definition of a commit, for a server of a manifest.
 const OF_MANIFEST: &str = ", as its manifest states";
-/// What follows the product in the implementation of a running cluster.
+/// The text that follows the product in the implementation of a running cluster.
 const RUNNING: &str = ", a running cluster";
 
 /// Returns a row's system. One that was not stored reads as a library, which the marks of the others correct.

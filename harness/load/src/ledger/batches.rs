@@ -145,7 +145,7 @@ impl BatchLedger {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Waits {
     requests: f64,
-    /// Those of the requests that were no commits.
+    /// The number of requests that were no commits.
     unanswered: f64,
     sum_ns: f64,
     sum_of_squared_ns: f64,
@@ -158,7 +158,10 @@ impl Waits {
     #[inline]
     pub fn add(&mut self, count: u64, waited_ns: u64, overtaken: i64) {
         // A signed number is converted in one instruction.
-        let [count, waited_ns, overtaken] = [count as i64, waited_ns as i64, overtaken].map(|n| n as f64);
+        let count = count as i64 as f64;
+        let waited_ns = waited_ns as i64 as f64;
+        let overtaken = overtaken as f64;
+
         self.requests += count;
         self.sum_ns += count * waited_ns;
         self.sum_of_squared_ns += count * waited_ns * waited_ns;

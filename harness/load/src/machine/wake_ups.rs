@@ -7,7 +7,7 @@ use super::stalls::WakeUp;
 /// The number of readings that are kept. They cover at least a second.
 const KEPT_READINGS: usize = 1_024;
 
-/// What a control thread reads when it wakes up. All times are totals in nanoseconds.
+/// The readings of a control thread when it wakes up. All times are totals in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Reading {
     /// The time since the run's epoch.

@@ -99,7 +99,7 @@ impl Recorder {
     }
 }
 
-/// What a [`Recorder`] has recorded, once all its requests have ended.
+/// The record of a [`Recorder`], once all its requests have ended.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WindowRecord {
     /// The counts and response times of the requests.

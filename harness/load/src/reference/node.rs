@@ -16,7 +16,7 @@ const CATCH_UP_INTERVAL_NS: u64 = 10_000_000;
 /// The approximate duration of the fixed computation.
 const COMPUTATION_NS: u64 = 35_000;
 
-/// What a node asks of the library's driver, the program or the server around it.
+/// The services that a node needs from the library's driver, the program or the server around it.
 pub(super) trait Host {
     fn enter_view(&mut self, view: u64, leader: ReplicaId);
 

@@ -38,7 +38,7 @@ pub(super) struct Planted {
     pub(super) signatures: u64,
 }
 
-/// What the leader does with a command.
+/// The leader's treatment of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     Served,

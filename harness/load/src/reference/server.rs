@@ -45,7 +45,8 @@ pub(super) fn run(arguments: &[String]) -> io::Result<()> {
     let for_clients = TcpListener::bind(client_address)?;
     let for_peers = TcpListener::bind(peer_address)?;
     for (peer, address) in ReplicaId::all(peers.len()).zip(peers).filter(|(peer, _)| *peer != id) {
-        let (address, sender) = (address.to_string(), sender.clone());
+        let address = address.to_string();
+        let sender = sender.clone();
         thread::spawn(move || watch_peer(peer, &address, &sender));
     }
     thread::spawn(move || accept_peers(&for_peers));

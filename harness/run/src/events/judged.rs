@@ -104,7 +104,7 @@ impl EvaluatedCycles {
             }
         };
         let all = seen.into_iter().map(evaluate).collect();
-        EvaluatedCycles { all, work: Vec::new(), lost: Vec::from_iter(requests.lost_count()) }
+        EvaluatedCycles { all, work: Vec::new(), lost: requests.lost_count().into_iter().collect() }
     }
 
     /// Adds the cycles of another cluster.

@@ -238,8 +238,9 @@ fn over_rounds(mut rounds: Vec<Round>) -> Option<(Round, Vec<Metric>)> {
     // The observations of a percentile and of the success are the requests.
     for metric in metrics.iter_mut().filter(|metric| metric.key.quantity().form == Form::Value) {
         let values = || of_rounds.iter().filter(|one| one.key == metric.key).map(|one| one.value);
-        (metric.lower, metric.upper, metric.n) =
-            (values().reduce(f64::min), values().reduce(f64::max), values().count() as u64);
+        metric.lower = values().reduce(f64::min);
+        metric.upper = values().reduce(f64::max);
+        metric.n = values().count() as u64;
     }
     Some((all, metrics))
 }

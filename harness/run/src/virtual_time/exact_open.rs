@@ -170,7 +170,8 @@ fn backlog_growth(cluster: &mut VirtualCluster, load: VirtualOpenLoop) -> Option
         .into_iter()
         .map(|window| generator.ledger.take(window).requests.response.quantile(0.5))
         .collect();
-    let (first_ns, last_ns) = (*medians_ns.first()?, *medians_ns.last()?);
+    let first_ns = *medians_ns.first()?;
+    let last_ns = *medians_ns.last()?;
     // Under a heavier overload each batch is larger than the one before. All its requests are answered together, so
     // the later ones wait less, and the rise is not steady.
     let has_doubled = last_ns > 2.0 * first_ns + FEWEST_FOR_RISE as f64 * least_rise_s * 1e9;

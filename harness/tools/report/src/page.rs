@@ -119,7 +119,8 @@ pub fn growth_page(all: &[Growth], times: Option<&Table>, criterion: Option<&Pat
 
 /// Renders the page that compares the base `a` with the head `b`.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
-    let (a, b) = (&*shared_material(a), &*shared_material(b));
+    let a = &*shared_material(a);
+    let b = &*shared_material(b);
     let comparison = &Comparison { refused: shared_or_same(&comparison.refused), ..comparison.clone() };
     let conclusion = compared::conclusion(b, comparison);
     let profiled = profiles::differences(a, b);

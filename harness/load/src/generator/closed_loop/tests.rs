@@ -16,7 +16,7 @@ use crate::ledger::Times;
 const TIMEOUT: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// What a cluster does with a request.
+/// The fate of a request.
 enum Planted {
     AnswerAfterMs(u64),
     Refuse,

@@ -13,7 +13,7 @@ pub(super) const TIGHT_TOLERANCE: f64 = 0.05;
 const VIRTUAL_TOLERANCE: f64 = 0.02;
 const SUCCESS_TOLERANCE: f64 = 0.01;
 
-/// What a metric must show.
+/// The true value or bound of a metric.
 #[derive(Clone, Debug)]
 pub(super) struct Answer {
     pub(super) key: Key,

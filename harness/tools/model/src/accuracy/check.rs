@@ -10,7 +10,7 @@ pub(crate) struct Report {
     pub(super) checks: Vec<Check>,
     /// The reasons why the run's times are unreliable.
     pub(super) disturbed: Vec<String>,
-    /// What went wrong besides the checks, such as a run that failed.
+    /// The problems besides the checks, such as a run that failed.
     pub(super) problems: Vec<String>,
 }
 

@@ -132,7 +132,8 @@ impl Experiment {
         let registration = Registration { settings: self.settings.clone(), ..known.clone() };
         let scenario = self.scenario()?;
         let job = job_of(&registration, &scenario, Limits::default());
-        let (folder, progress) = (systems.folder(), &Progress::default());
+        let folder = systems.folder();
+        let progress = &Progress::default();
 
         let row = match &self.procedure {
             Procedure::Row => complete(job.run(folder, progress))?,

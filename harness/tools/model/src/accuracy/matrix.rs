@@ -15,7 +15,7 @@ use super::systems::Systems;
 /// The plan of every site, or the reason why nothing runs there.
 pub(crate) struct Matrix(BTreeMap<Site, Result<Plan, &'static str>>);
 
-/// What the matrix knows about a metric at a site.
+/// The state of a metric at a site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cell {
     Planted,

@@ -53,7 +53,7 @@ pub(super) struct Planted<'a> {
     pub(super) hop_ns: f64,
 }
 
-/// What a load must measure.
+/// The numbers that a load must measure.
 #[derive(Clone, Copy)]
 pub(super) struct Expected {
     /// The rate of answers. It is a bound if an open loop was served in full.

@@ -67,7 +67,8 @@ pub(super) fn stress(plan: &mut Plan) {
     let keys = format!("replicas = 1\ntimeout_ms = {PATIENT_TIMEOUT_MS}\n");
 
     // The target's success decides how far the answers may fall behind the requests before the rate counts as broken.
-    let (start_per_s, step_per_s) = (0.86 * capacity_per_s, 0.04 * capacity_per_s);
+    let start_per_s = 0.86 * capacity_per_s;
+    let step_per_s = 0.04 * capacity_per_s;
     let ramp = format!(
         "{{ kind = \"stress\", duration_s = 2, rate_per_s = {start_per_s}, \
          ramp = {{ increment_per_s = {step_per_s}, interval_s = 0.25 }} }}"
