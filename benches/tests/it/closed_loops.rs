@@ -1,6 +1,6 @@
 //! Closed loops under planted tails and failures, and the costs that their rows and tables take from the declarations.
 
-use consensus_bench_data::metric::{self, Formula, Key, Part, TimeBase};
+use consensus_bench_data::metric::{self, Key, Part, TimeBase};
 use consensus_bench_data::results::{ExactCell, NumberKind, RunResults, ScenarioResult};
 
 use crate::place::Place;
@@ -98,7 +98,7 @@ fn every_declared_cost_is_counted_and_has_its_column() {
     let place = Place::with("s.toml", SCENARIOS);
     let printed = place.says("run -q --file s.toml --scenario counted --protocol pbft,pbft-signed --verbose");
 
-    for key in Formula::costs_in(TimeBase::Virtual) {
+    for key in metric::costs_in(TimeBase::Virtual) {
         let column = key.quantity().column;
         assert!(!column.is_empty(), "{key} has no column");
         assert!(printed.contains(&format!("  {column}")), "no column for {key} in\n{printed}");

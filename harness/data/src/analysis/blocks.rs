@@ -41,7 +41,7 @@ fn value_in(block: &Interval, key: &Key) -> Option<f64> {
     } else if key == metric::RESPONSE_NS_P99 {
         Some(block.p99_ns as f64)
     } else if key.is_plain() && *key.part() == Part::Whole {
-        window_of(block).value(key)
+        key.value_in(&window_of(block))
     } else {
         None
     }

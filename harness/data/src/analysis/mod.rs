@@ -1,7 +1,7 @@
 //! Analyses that combine several measurements: throughput by cluster size and clients, and comparisons between
 //! protocols.
 
-use crate::metric::{Formula, Key, TimeBase};
+use crate::metric::{self, Key, TimeBase};
 use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking, ScenarioResult, reason_not_to_compare};
 use crate::scenario::Scenario;
 use crate::task::TaskDifference;
@@ -126,7 +126,7 @@ fn report_unequal_work(groups: &mut [Group]) {
 }
 
 fn costs(group: &Group) -> Vec<Costs> {
-    let ranked_costs = || Formula::costs_in(TimeBase::Real).filter(|key| key.quantity().is_ranked);
+    let ranked_costs = || metric::costs_in(TimeBase::Real).filter(|key| key.quantity().is_ranked);
     let cheapest = |key: &Key| {
         let values = group.rows.iter().filter_map(|row| row.metric(key)).map(|metric| metric.value);
         values.min_by(f64::total_cmp)

@@ -8,6 +8,7 @@ use std::fmt;
 use consensus_bench_load::load_kind::LoadKind;
 
 use super::declared::{Combination, Quantity};
+use super::window::Window;
 use super::{Knob, Metric, OF, OUTSIDE_STALLS};
 
 /// The identity of a metric. `Display` writes its name.
@@ -146,6 +147,12 @@ impl Key {
     /// Returns the benchmark setting that was doubled for this measurement.
     pub fn doubled(&self) -> Option<Knob> {
         self.fields.doubled
+    }
+
+    /// Returns the metric's value in a window, or `None` if it has no formula or the window lacks what that needs.
+    pub fn value_in(&self, window: &Window) -> Option<f64> {
+        let (count, divisor) = self.quantity().formula?.fraction(window)?;
+        Some(count / divisor).filter(|value| value.is_finite())
     }
 
     /// Returns the key with its part replaced. The rate of a cell is rounded, as it is in the name.

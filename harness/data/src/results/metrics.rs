@@ -15,7 +15,7 @@ use super::declared::Kind::{
 use super::declared::{Area, Quantity, descriptive, higher, lower};
 use super::declared::{IN_PROCESS, INSTRUMENTED, ON_CLUSTER_THREAD, SAMPLED, STARTED};
 use super::key::{Key, Variant};
-use super::window::{Per, TimeBase};
+use super::window::{Formula, Per, TimeBase};
 
 /// Declares a constant for the key of each quantity, and a list of these keys.
 macro_rules! declare {
@@ -580,6 +580,17 @@ pub fn all_keys() -> impl Iterator<Item = &'static Key> {
     [PHASES, FAULTS, GROUPS, SIZES, VIRTUAL_ONLY, WORKLOADS, WORKLOAD_COUNTS].into_iter().flatten().copied()
 }
 
+/// Returns the metrics that runs in this clock compute from windows, with their formulas, in the order of the declarations.
+pub fn formulas_in(clock: TimeBase) -> impl Iterator<Item = (&'static Key, Formula)> {
+    let with_formula = all_keys().filter_map(|key| Some((key, key.quantity().formula?)));
+    with_formula.filter(move |(_, formula)| formula.only_in.is_none_or(|only| only == clock))
+}
+
+/// Returns the metrics of this clock that are costs of a commit.
+pub fn costs_in(clock: TimeBase) -> impl Iterator<Item = &'static Key> {
+    formulas_in(clock).filter(|(_, formula)| formula.per == Per::Commit).map(|(key, _)| key)
+}
+
 impl Quantity {
     /// Returns all declared quantities.
     pub fn all() -> impl Iterator<Item = &'static Quantity> {
@@ -598,7 +609,42 @@ impl Quantity {
 mod tests {
     use std::collections::BTreeSet;
 
+    use consensus_bench_load::ledger::Counts;
+    use protocol_core::Counters;
+
     use super::*;
+    use crate::metric::Window;
+
+    #[test]
+    fn formulas_divide_the_counts_of_a_window() {
+        let mut counters =
+            Counters { syncs: 30, proposals: 25, proposed_commands: 100, ..Counters::default() };
+        counters.traffic[Protocol.index()] = protocol_core::Traffic { messages: 400, bytes: 8_000 };
+        counters.traffic[Heartbeat.index()] = protocol_core::Traffic { messages: 10, bytes: 50 };
+        let window = Window {
+            duration_ns: 500_000_000,
+            requests: Counts { due: 125, answered: 100, failed: 25, timed_out: 0, arrived: 100 },
+            commits: 100,
+            counters: Some(counters),
+            cpu_ns: Some(70_000),
+            ..Window::default()
+        };
+
+        for (key, expected) in [
+            (THROUGHPUT_PER_S, Some(200.0)),
+            (SUCCESS_RATIO, Some(0.8)),
+            (CPU_NS_PER_COMMIT, Some(700.0)),
+            (MESSAGES_PER_COMMIT, Some(4.0)),
+            (BYTES_PER_COMMIT, Some(80.0)),
+            (SYNCS_PER_COMMIT, Some(0.3)),
+            (COMMANDS_PER_PROPOSAL, Some(4.0)),
+            (HEARTBEATS_PER_S, Some(20.0)),
+            (ALLOCATIONS_PER_COMMIT, None),
+            (MESSAGES_PER_WAKE_UP, None),
+        ] {
+            assert_eq!(key.value_in(&window), expected, "{key}");
+        }
+    }
 
     #[test]
     fn each_metric_has_one_line_and_one_unit() {

@@ -1,6 +1,6 @@
 //! Computes the metrics of a run in virtual time. Nothing is sampled, so there are no confidence intervals.
 
-use consensus_bench_data::metric::{self, Formula, Key, TimeBase, Variant, Window};
+use consensus_bench_data::metric::{self, Key, TimeBase, Variant, Window};
 use consensus_bench_data::results::{ExactCell, GrowthFit, Metric, Places};
 use consensus_bench_load::ledger::Times;
 use consensus_bench_stats::power_law;
@@ -61,11 +61,11 @@ fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
         allocated_bytes: record.heap.map(|heap| heap.allocated_bytes),
         ..Window::default()
     };
-    let batch = window.value(metric::COMMANDS_PER_PROPOSAL).unwrap_or(f64::NAN);
+    let batch = metric::COMMANDS_PER_PROPOSAL.value_in(&window).unwrap_or(f64::NAN);
 
     let mut metrics = Vec::new();
-    for (key, formula) in Formula::all_in(TimeBase::Virtual) {
-        let Some(value) = window.value(key).filter(|&value| value > 0.0 || !formula.omits_zero) else {
+    for (key, formula) in metric::formulas_in(TimeBase::Virtual) {
+        let Some(value) = key.value_in(&window).filter(|&value| value > 0.0 || !formula.omits_zero) else {
             continue;
         };
         metrics.extend(with_floor_ratio(key, value, formula.floor.map_or(0.0, |floor| floor(floors, batch))));

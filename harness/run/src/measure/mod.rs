@@ -48,7 +48,7 @@ pub use target::{generator_kept_up, meets_target, outlasted_stress, overloaded_n
 pub use virtual_faults::virtual_fault_metrics;
 pub use virtual_window::Latencies;
 
-use consensus_bench_data::metric::{Formula, Key, TimeBase, Variant, Window};
+use consensus_bench_data::metric::{Key, TimeBase, Variant, Window};
 use consensus_bench_data::results::{Interval, Metric};
 use consensus_bench_load::generator::{BlockCounts, IntervalRecord, PhaseRecord};
 use consensus_bench_load::ledger::Tally;
@@ -161,7 +161,7 @@ impl PhaseTotals<'_> {
         let is_counted = self.record.intervals.iter().any(|block| has_counters(&block.observed.1.total()));
 
         let mut metrics = Vec::new();
-        for (key, formula) in Formula::all_in(TimeBase::Real) {
+        for (key, formula) in metric::formulas_in(TimeBase::Real) {
             let Some(metric) = over_windows(key) else { continue };
             // A cluster without counters reports zeros, which are no measurements. Its clients' counts are.
             let is_of_clients = key == metric::THROUGHPUT_PER_S || key == metric::SUCCESS_RATIO;

@@ -1,6 +1,6 @@
 //! The answers of counts and latencies in virtual time, with a line for each topology, cluster size and load.
 
-use consensus_bench_data::metric::{self, Area, Formula, Key, Quantity, TimeBase, Variant};
+use consensus_bench_data::metric::{self, Area, Key, Quantity, TimeBase, Variant};
 use consensus_bench_data::results::{ExactCell, GrowthFit, RateLimit, ScenarioResult};
 use consensus_bench_data::scenario::{ExactPlan, StorageConfig};
 
@@ -105,7 +105,7 @@ fn times(is_deployed: bool, named: &NamedRows) -> Columns {
 fn costs(first: &ScenarioResult, only_links_take_time: bool, named: &NamedRows) -> Columns {
     let has_log = first.scenario.storage == StorageConfig::Wal;
     let mut columns = Vec::new();
-    for key in Formula::costs_in(TimeBase::Virtual) {
+    for key in metric::costs_in(TimeBase::Virtual) {
         let &Quantity { area, is_detail, .. } = key.quantity();
         // The costs that take CPU time are those of cryptography, which has a table of its own.
         if area == Area::Cpu || area == Area::Log && !has_log || is_detail && !named.is_detailed() {
@@ -173,7 +173,7 @@ fn cryptography() -> Columns {
             cell.metric(key).filter(|one| one.value > 0.0).map(Shown::metric)
         })
     };
-    let kinds = Formula::costs_in(TimeBase::Virtual).filter(|key| key.quantity().area == Area::Cpu);
+    let kinds = metric::costs_in(TimeBase::Virtual).filter(|key| key.quantity().area == Area::Cpu);
     kinds.flat_map(|key| [used(key), over_floor(key)]).collect()
 }
 

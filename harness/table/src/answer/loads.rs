@@ -1,6 +1,6 @@
 //! The answers of phases of load: the response times under a constant load, and the course of a stress test.
 
-use consensus_bench_data::metric::{self, Area, Formula, Key, TimeBase, Variant};
+use consensus_bench_data::metric::{self, Area, Key, TimeBase, Variant};
 use consensus_bench_data::results::{
     FEWEST_BEYOND, FOLLOWS_MARK, NO_OP, Number, NumberKind, PhaseResult, ScenarioResult,
 };
@@ -165,7 +165,7 @@ pub(super) fn measured_phase_details(named: &NamedRows) -> Vec<Grid> {
 pub(super) fn per_commit(named: &NamedRows) -> Grid {
     let is_gossip = named.shown.iter().any(|row| keeps_no_log(row));
     let mut columns = Vec::new();
-    for key in Formula::costs_in(TimeBase::Real) {
+    for key in metric::costs_in(TimeBase::Real) {
         // Control messages are a main cost of gossip.
         let is_main = !key.quantity().is_detail || is_gossip && key == metric::CONTROL_MESSAGES_PER_COMMIT;
         if !is_main && !named.is_detailed() {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::{self, Formula, Key, TimeBase, Variant};
+use consensus_bench_data::metric::{self, Key, TimeBase, Variant};
 use consensus_bench_data::results::{ExactCell, ScenarioResult};
 use consensus_bench_table::read_notes;
 
@@ -16,7 +16,7 @@ const ABOUT: &str = "These counts come from virtual time, so they are the same o
 
 /// Returns the metrics that are drawn with their labels: the main costs of a commit, and the time that clients wait for it.
 fn costs() -> impl Iterator<Item = (&'static Key, String)> {
-    let main = Formula::costs_in(TimeBase::Virtual).filter(|key| !key.quantity().is_detail);
+    let main = metric::costs_in(TimeBase::Virtual).filter(|key| !key.quantity().is_detail);
     let labelled = main.map(|key| (key, key.quantity().head.replace('/', " per ")));
     labelled.chain([(metric::CLIENT_LATENCY_NS_P50, "median latency of clients".into())])
 }
