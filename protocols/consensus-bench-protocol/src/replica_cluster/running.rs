@@ -47,7 +47,7 @@ pub(super) trait TypedParts: Send + Sync {
 }
 
 pub(super) struct RunningCluster {
-    typed: Box<dyn TypedParts>,
+    typed: Arc<dyn TypedParts>,
     pub(super) options: DriverOptions,
     /// Whether links are connections, which keep the order of messages.
     is_fifo: bool,
@@ -93,7 +93,7 @@ impl RunningCluster {
                 LaunchError::Library(format!("the linger timer thread can't be started: {error}"))
             })?;
         let mut cluster = RunningCluster {
-            typed,
+            typed: typed.into(),
             options,
             is_fifo,
             storage: spec.storage.clone(),
@@ -145,25 +145,30 @@ impl RunningCluster {
         for &(name, value) in locked(&self.live).all() {
             node.post(Event::Tune(name, value)).ok();
         }
+
+        // The connections of a replica that stops by itself close, as those of a crashed one do.
+        let typed = self.typed.clone();
+        let nodes = self.nodes.clone();
+        let on_failure = Box::new(move || notify_peers(&nodes, typed.links(), id, false));
+
         let client = self.client.clone();
-        let epoch = self.epoch;
-        Ok(tokio::spawn(Task { id, driver, _running: running, node, client, epoch }.run()))
+        let task = Task { id, driver, _running: running, node, client, epoch: self.epoch, on_failure };
+        Ok(tokio::spawn(task.run()))
     }
 
     fn notify_link(&self, from: ReplicaId, to: ReplicaId, up: bool) {
         self.nodes[to.index()].post(Event::Link(from, up)).ok();
     }
 
-    /// Notifies a replica's peers that their links to it went down or came up.
-    fn notify_peers(&self, id: ReplicaId, up: bool) {
+    /// Notifies both ends of the connections that a restarted replica opens.
+    fn notify_of_restart(&self, id: ReplicaId) {
+        notify_peers(&self.nodes, self.typed.links(), id, true);
+        if !self.is_fifo {
+            return;
+        }
+
         for peer in ReplicaId::all(self.nodes.len()).filter(|&peer| peer != id) {
-            if !self.typed.links().is_cut(id, peer) {
-                self.notify_link(id, peer, up);
-            }
-            // Both ends of a new connection are notified.
-            let connected =
-                self.nodes[peer.index()].live.load(Relaxed) && !self.typed.links().is_cut(peer, id);
-            if self.is_fifo && up && connected {
+            if self.nodes[peer.index()].live.load(Relaxed) && !self.typed.links().is_cut(peer, id) {
                 self.notify_link(peer, id, true);
             }
         }
@@ -183,7 +188,7 @@ impl RunningCluster {
         node.pause_control.resume();
         drop(node.running.lock().await);
         return_requests(id, &node.inbox, &self.client);
-        self.notify_peers(id, false);
+        notify_peers(&self.nodes, self.typed.links(), id, false);
         Ok(())
     }
 
@@ -207,7 +212,7 @@ impl RunningCluster {
         let task =
             self.boot(id).map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
         tasks[id.index()] = Some(task);
-        self.notify_peers(id, true);
+        self.notify_of_restart(id);
         Ok(())
     }
 
@@ -238,6 +243,13 @@ impl RunningCluster {
             return Err(FaultError::is_running(fault, id));
         }
         Ok(())
+    }
+}
+
+/// Notifies a replica's peers that their links to it went down or came up.
+fn notify_peers(nodes: &[Arc<Node>], links: &NetworkLinks, id: ReplicaId, up: bool) {
+    for peer in ReplicaId::all(nodes.len()).filter(|&peer| peer != id && !links.is_cut(id, peer)) {
+        nodes[peer.index()].post(Event::Link(id, up)).ok();
     }
 }
 

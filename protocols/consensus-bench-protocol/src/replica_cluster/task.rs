@@ -35,6 +35,8 @@ pub(super) struct Task {
     pub(super) node: Arc<Node>,
     pub(super) client: Arc<SharedClient>,
     pub(super) epoch: Instant,
+    /// Runs when the replica has stopped by itself.
+    pub(super) on_failure: Box<dyn FnOnce() + Send>,
 }
 
 impl Task {
@@ -73,6 +75,7 @@ impl Task {
         if let Some(failure) = failure {
             self.node.fail(failure);
             return_requests(self.id, &self.node.inbox, &self.client);
+            (self.on_failure)();
         }
     }
 }

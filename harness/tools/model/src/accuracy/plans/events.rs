@@ -199,14 +199,12 @@ fn disks(plan: &mut Plan) {
     }
 
     // A leader has one flush in progress. It stops if that fails, and goes on leading if it stalls.
-    let mut after_error = vec![value(STOPPED_SHARE, 1.0)];
+    let mut after_error = vec![value(STOPPED_SHARE, 1.0), value(REPLACED_SHARE, 1.0)];
     let mut after_stall = vec![value(STOPPED_SHARE, 0.0), value(REPLACED_SHARE, 0.0)];
     if plan.site.is_real() {
         after_error.extend([value(FLUSHES_FAILED, 1.0), value(RESTART_NEEDED_SHARE, 0.0)]);
         after_stall.push(value(FLUSHES_HELD, 1.0));
     } else {
-        // Only here do links go down with a replica that stops by itself, and the successor has no other sign of that.
-        after_error.push(value(REPLACED_SHARE, 1.0));
         plan.excuse(
             "it is listed only if a restart was needed, and no planted replica needs one",
             &[RESTART_NEEDED_SHARE],
