@@ -6,6 +6,7 @@ use crate::{
     DEFAULT_SIGNIFICANCE, Direction, Drift, History, LevelChange, MOST_OBSERVATIONS, MetricSeries,
     Observation, SeriesOptions, Trend, Trends, drifts,
 };
+use consensus_bench_data::results::NumberKind;
 use consensus_bench_process::output::say;
 use consensus_bench_stats::median;
 use consensus_bench_table::Table;
@@ -77,14 +78,15 @@ fn format_trends(history: &History, trends: &Trends, is_shown: impl Fn(&Trend) -
     let mut conditions = Conditions::of(history, &trends.trends);
     let mut paragraphs = Vec::new();
     for trend in trends.trends.iter().filter(|trend| is_shown(trend)) {
-        paragraphs.push(format_trend(trend, conditions.describe(&trend.series), trends.fewest_observations));
+        let conditions = conditions.describe(&trend.series);
+        paragraphs.push(format_trend(history, trend, conditions, trends.fewest_observations));
     }
     paragraphs.push(format_summary(trends));
     paragraphs.join("\n\n")
 }
 
 /// Formats a trend with its name, its sparkline and its changes.
-fn format_trend(trend: &Trend, conditions: Option<String>, fewest: usize) -> String {
+fn format_trend(history: &History, trend: &Trend, conditions: Option<String>, fewest: usize) -> String {
     let series = &trend.series;
     let count = trend.series.observations.len();
     let place = series.fingerprint.as_ref().map_or("any machine".into(), |print| format!("machine {print}"));
@@ -108,7 +110,7 @@ fn format_trend(trend: &Trend, conditions: Option<String>, fewest: usize) -> Str
     let mut table = Table::new(&heads).right_aligned(&[1, 2, 3, 4, 8]);
     for (number, change) in trend.changes.iter().enumerate() {
         match drifts.iter().find(|drift| drift.changes.contains(&number)) {
-            None => table.add_row(change_row(series, "step", change, &change.first)),
+            None => table.add_row(change_row(history, series, "step", change, &change.first)),
             Some(drift) if drift.changes.start == number => {
                 let &Drift { from, to, direction, before, after, relative, .. } = drift;
                 let [start, first, last] = [from, from + 1, to].map(|index| &series.observations[index]);
@@ -125,7 +127,13 @@ fn format_trend(trend: &Trend, conditions: Option<String>, fewest: usize) -> Str
                     relative,
                     p,
                 };
-                table.add_row(change_row(series, &format!("drift over {} runs", to - from), &whole, last));
+                table.add_row(change_row(
+                    history,
+                    series,
+                    &format!("drift over {} runs", to - from),
+                    &whole,
+                    last,
+                ));
             }
             Some(_) => {}
         }
@@ -134,8 +142,18 @@ fn format_trend(trend: &Trend, conditions: Option<String>, fewest: usize) -> Str
 }
 
 /// Returns the table row for a step or a drift. `last` is the observation at which the change was complete.
-fn change_row(series: &MetricSeries, shape: &str, change: &LevelChange, last: &Observation) -> [String; 9] {
-    let shown = |value| quantity::of_metric(&series.metric, value, &series.unit);
+fn change_row(
+    history: &History,
+    series: &MetricSeries,
+    shape: &str,
+    change: &LevelChange,
+    last: &Observation,
+) -> [String; 9] {
+    let levels = [change.before, change.after].map(|level| (bound_mark(history, series, level), level));
+    let has_bound = levels.iter().any(|(mark, _)| !mark.is_empty());
+    let [before, after] = levels
+        .map(|(mark, level)| format!("{mark}{}", quantity::of_metric(&series.metric, level, &series.unit)));
+
     let direction = match change.direction {
         Direction::Worse => "worse",
         Direction::Better => "better",
@@ -144,15 +162,28 @@ fn change_row(series: &MetricSeries, shape: &str, change: &LevelChange, last: &O
     let commit = |commit: &Option<String>| commit.clone().unwrap_or_else(|| "unknown".into());
     [
         format!("{direction}, {shape}"),
-        change.relative.map_or_else(|| NOTHING.into(), quantity::change),
-        shown(change.before),
-        shown(change.after),
+        change.relative.filter(|_| !has_bound).map_or_else(|| NOTHING.into(), quantity::change),
+        before,
+        after,
         format!("{:.3}", change.p),
         text::format_time(change.first.recorded_unix_ms),
         format!("{}..{}", commit(&change.commit_before), commit(&last.commit)),
         change.first.run_id.clone(),
         change.first.entry.to_string(),
     ]
+}
+
+/// Returns the mark before a level that is only a bound. A series has bare values, so the entry nearest to the level decides.
+fn bound_mark(history: &History, series: &MetricSeries, level: f64) -> &'static str {
+    let distance = |seen: &Observation| (seen.value - level).abs();
+    let nearest = series.observations.iter().min_by(|one, other| distance(one).total_cmp(&distance(other)));
+    let row = nearest.and_then(|seen| history.get(seen.entry).ok()).map(|entry| entry.row);
+
+    match row.and_then(|row| Some(row.number_of(row.metric(&series.metric)?).kind)) {
+        Some(NumberKind::AtLeast) => "≥ ",
+        Some(NumberKind::BelowResolution) => "< ",
+        _ => "",
+    }
 }
 
 /// Draws the values as a sparkline scaled from their minimum to their maximum, with a vertical line at each step.

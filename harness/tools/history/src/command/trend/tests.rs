@@ -52,6 +52,25 @@ fn a_trend_is_drawn_with_its_changes() {
 }
 
 #[test]
+fn a_level_at_the_time_out_is_a_bound() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
+    let run = files::sample_run();
+    for hour in 0..24 {
+        let mut row = run.results[0].clone();
+        row.scenario.timeout_ms = 1_000.0;
+        row.metrics.retain(|metric| metric.key.name() == "response_ns_p99");
+        row.metrics[0].value = if hour < 12 { 2e6 } else { 1e9 };
+        history.record_at(&run, &row, &Retention::default(), RECORDED_UNIX_MS + hour * 3_600_000).unwrap();
+    }
+
+    let shown = format_trends(&history, &trends(&history, None), |_| true);
+    let step = shown.lines().find(|line| line.contains("worse, step")).unwrap();
+    let cells: Vec<&str> = step.split_whitespace().skip(2).take(6).collect();
+    assert_eq!(cells, ["-", "2.00", "ms", "≥", "1.00", "s"], "{shown}");
+}
+
+#[test]
 fn short_series_reports_the_number_of_runs_needed() {
     let folder = tempfile::tempdir().unwrap();
     let history = history(&folder);
