@@ -215,10 +215,12 @@ fn cycle_periods(record: &CycleRecord, zero_ns: u64) -> CyclePeriods {
     let beyond = record.stretches(Demand::MayStop);
     let first = record.strikes.iter().find(|strike| strike.silenced()).or(record.strikes.first());
     let since_ns = beyond.last().map(|last| last.end).or(first.map(|strike| strike.began_ns)).unwrap_or(0);
+    let held_ns = first.filter(|_| beyond.is_empty()).map_or(since_ns, |strike| strike.held_ns);
+
     let in_force = if beyond.is_empty() { with_events(|strike| strike.held_ns) } else { beyond };
     let [during, in_force] = [during, in_force]
         .map(|times| times.iter().map(|time| zero_ns + time.start..zero_ns + time.end).collect());
-    CyclePeriods { since_ns: zero_ns + since_ns, during, in_force }
+    CyclePeriods { since_ns: zero_ns + since_ns, held_ns: zero_ns + held_ns, during, in_force }
 }
 
 /// Compares the logs of all running replicas after procedures, including replicas that are no longer members.

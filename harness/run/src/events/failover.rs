@@ -206,7 +206,12 @@ mod tests {
         states.record(1_302 * MS, &seen(Some(2), 2, [false, true, true]));
         let succession = Succession { new_term_ns: Some(250 * MS), new_leader_ns: Some(300 * MS) };
         let during = Vec::from_iter(Some(marks.fault_ns..marks.end_ns));
-        let periods = CyclePeriods { since_ns: marks.fault_ns, in_force: during.clone(), during };
+        let periods = CyclePeriods {
+            since_ns: marks.fault_ns,
+            held_ns: marks.fault_ns,
+            in_force: during.clone(),
+            during,
+        };
         let cycle = fault_cycle(&requests, &marks, &periods);
         let title = "toy".into();
         let succession = &succession;

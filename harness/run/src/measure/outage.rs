@@ -47,6 +47,8 @@ pub(crate) struct FaultMarks {
 pub(crate) struct CyclePeriods {
     /// The time from which recovery is measured.
     pub(crate) since_ns: u64,
+    /// The time at which the event that began then had taken effect.
+    pub(crate) held_ns: u64,
     /// The periods in which any event was in progress.
     pub(crate) during: Vec<Range<u64>>,
     /// The periods in which any event was fully in force. In a cycle that exceeds the fault tolerance, these are the
@@ -61,7 +63,17 @@ pub(crate) fn fault_cycle(trace: &[RequestEnd], marks: &FaultMarks, periods: &Cy
     let outage = cycle.longest_gap();
     let rate_before_per_s = cycle.acks_in(marks.calm_ns, marks.fault_ns) as f64 * 1e9
         / (marks.fault_ns - marks.calm_ns).max(1) as f64;
-    let first_ack = cycle.first_ack(since, marks.tolerated);
+
+    // A leader may still answer while its fault is being injected, and such an answer does not end the outage that follows.
+    let is_before_outage = |&at: &u64| {
+        at <= outage.start
+            && cycle.first_ack(periods.held_ns, marks.tolerated).is_none_or(|next| next >= outage.end)
+    };
+    let first_ack = match cycle.first_ack(since, marks.tolerated) {
+        Some(at) if is_before_outage(&at) => Some(outage.end).filter(|&end| end < marks.watched_ns),
+        first_ack => first_ack,
+    };
+
     let recovered = first_ack.and_then(|first| cycle.recovered_at(first, rate_before_per_s));
     FaultCycle {
         replicas: marks.replicas.clone(),
@@ -317,7 +329,7 @@ mod tests {
         let since_ns = if marks.tolerated { marks.fault_ns } else { marks.end_ns };
         let [during, in_force] =
             [0, MS].map(|delay| Vec::from_iter(Some(marks.fault_ns + delay..marks.end_ns)));
-        fault_cycle(trace, marks, &CyclePeriods { since_ns, during, in_force })
+        fault_cycle(trace, marks, &CyclePeriods { since_ns, held_ns: since_ns, during, in_force })
     }
 
     fn marks(tolerated: bool) -> FaultMarks {
@@ -351,6 +363,21 @@ mod tests {
             .collect();
         ended.sort_by_key(|one| one.ended_ns);
         ended
+    }
+
+    #[test]
+    fn an_answer_while_the_fault_is_injected_is_not_the_first_commit() {
+        let first_commit_ns = |outage| {
+            let periods = CyclePeriods {
+                since_ns: 2_000 * MS,
+                held_ns: 2_005 * MS,
+                during: Vec::new(),
+                in_force: Vec::new(),
+            };
+            fault_cycle(&trace(outage), &marks(true), &periods).first_commit_ns
+        };
+        assert_eq!(first_commit_ns(2_003..2_300), Some(300 * MS + MS / 2));
+        assert_eq!(first_commit_ns(2_500..2_800), Some(MS), "that outage came after further commits");
     }
 
     #[test]
