@@ -24,6 +24,9 @@ const MIN_SLICES: usize = 10;
 pub struct Life {
     /// The number of commands in each slice.
     pub slice_commands: u64,
+    /// The commands that the cluster had committed before the first slice.
+    #[serde(default)]
+    pub earlier_commands: u64,
     /// The planned number of commands.
     pub planned_commands: u64,
     /// Whether the life ended early because the protocol did not commit its load.
@@ -145,7 +148,10 @@ impl Life {
         if let Some(longest) = self.pauses().first() {
             values.extend([
                 (metric::LONGEST_PAUSE_NS, longest.ns),
-                (metric::LONGEST_PAUSE_AFTER_COMMANDS, longest.after_commands as f64),
+                (
+                    metric::LONGEST_PAUSE_AFTER_COMMANDS,
+                    (self.earlier_commands + longest.after_commands) as f64,
+                ),
             ]);
         }
         if let Some(old) = self.old_age() {

@@ -75,8 +75,11 @@ pub(super) fn live(
         )
     };
     let run_slices = || {
-        let mut life = Life { slice_commands: shape.commands, ..Life::default() };
-        let running = closed.run(shape.clients, WARM_UP_SLICES * shape.commands, shape.commands)?;
+        let warm_up = WARM_UP_SLICES * shape.commands;
+        let earlier_commands = closed.counts().answered + warm_up;
+        let mut life = Life { slice_commands: shape.commands, earlier_commands, ..Life::default() };
+
+        let running = closed.run(shape.clients, warm_up, shape.commands)?;
         let started = Instant::now();
         while life.commands() < commands
             && started.elapsed().as_secs_f64() < limit_s
