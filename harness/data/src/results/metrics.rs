@@ -504,7 +504,8 @@ declare! {
     ALLOCATED_BYTES_PER_OPERATION = lower("allocated_bytes_per_operation", "bytes");
 
     // The costs of a whole workload.
-    TOTAL_CPU_NS = lower("total_cpu_ns", "ns").cpu_class().head("CPU time").area(Area::Cpu).priority(11);
+    TOTAL_CPU_NS = lower("total_cpu_ns", "ns")
+        .cpu_class().head("CPU time").only(IN_PROCESS).area(Area::Cpu).priority(11);
     TOTAL_INSTRUCTIONS = lower("total_instructions", "1")
         .head("instructions").area(Area::Cpu).priority(14).slack(50_000.0);
 }

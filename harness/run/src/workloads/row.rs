@@ -37,7 +37,10 @@ impl Job {
     pub(crate) fn run_path(&self, row: &mut ScenarioResult) -> Result<(), RunError> {
         match self.measure_path() {
             WorkloadOutcome::Measured(costs) => {
-                row.metrics.push(Metric::measured(TOTAL_CPU_NS, costs.cpu_ns as f64, None, 1));
+                // The time of this thread has none of a replica program's work.
+                if !self.protocol.is_program() {
+                    row.metrics.push(Metric::measured(TOTAL_CPU_NS, costs.cpu_ns as f64, None, 1));
+                }
                 row.metrics.extend(
                     WORKLOAD_COUNTS
                         .iter()
