@@ -32,6 +32,9 @@ pub(super) fn plan(site: Site, parameters: &Parameters) -> Result<Plan, &'static
         (Runner::Exact, _, Clock::Virtual) => exact::plan(&mut plan),
         (Runner::Exact, _, Clock::Real) => return Err("it runs only in virtual time"),
         (Runner::Path, _, Clock::Virtual) => workloads::counts(&mut plan),
+        (Runner::Path, System::Program, Clock::Real) => {
+            return Err("a replica program's workloads have only counts");
+        }
         (Runner::Path, _, Clock::Real) => workloads::times(&mut plan),
         (Runner::Events, ..) => events::plan(&mut plan),
         (Runner::Intervals, System::Server, _) => {

@@ -174,6 +174,17 @@ impl Planted<'_> {
         Expected { rate, success: self.success(), times, is_real: self.site.is_real() }
     }
 
+    /// Converts the answer on a time of an open loop to a bound if the load is an overload, in which every time grows with the
+    /// length of the run.
+    pub(super) fn with_backlog(&self, answer: Answer) -> Answer {
+        match answer.truth {
+            Truth::Value(ns) if self.property == Property::Capacity && answer.key.quantity().unit == "ns" => {
+                Answer { truth: Truth::AtLeast(ns), ..answer }
+            }
+            _ => answer,
+        }
+    }
+
     /// Returns what a closed loop measures.
     pub(super) fn closed(&self, clients: usize) -> Expected {
         let rate = Truth::Value(self.closed_per_s(clients));

@@ -8,7 +8,7 @@ use consensus_bench_load::reference::{
 use protocol_core::Operation;
 
 use super::plan::*;
-use crate::accuracy::answer::{Answer, Truth, value};
+use crate::accuracy::answer::{Answer, value};
 use crate::accuracy::experiment::Experiment;
 use crate::accuracy::property::{Planted, Property, STOP_PERIOD_S};
 use crate::accuracy::site::System;
@@ -98,16 +98,11 @@ fn open_loop(planted: Planted) -> Experiment {
         &format!("rates_per_s = [{rate_per_s}], warm_up_commits = 1, recovery = false"),
     );
 
-    let mut answers = planted.open(rate_per_s, SECONDS).answers(&AT_CLIENTS);
-    for answer in &mut answers {
-        let is_time = answer.key.quantity().unit == "ns";
-        answer.truth = match answer.truth {
-            // In an overload, every time grows with the length of the run.
-            Truth::Value(ns) if is_time && planted.property == Property::Capacity => Truth::AtLeast(ns),
-            // The rate of a cell is what was served, and no claim about the capacity.
-            Truth::AtLeast(per_s) if !is_time => Truth::Value(per_s),
-            truth => truth,
-        };
+    let mut answers = Vec::new();
+    for answer in planted.open(rate_per_s, SECONDS).answers(&AT_CLIENTS) {
+        // The rate of a cell is what was served, and no claim about the capacity.
+        let is_rate = answer.key.has_quantity_of(THROUGHPUT_PER_S);
+        answers.push(if is_rate { answer.unqualified() } else { planted.with_backlog(answer) });
     }
 
     let scenario = format!("timeout_ms = {}\n{measure}", planted.timeout_ms());

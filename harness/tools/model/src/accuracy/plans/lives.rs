@@ -2,7 +2,7 @@
 
 use consensus_bench_data::metric::*;
 use consensus_bench_load::reference::{
-    AGEING, GROWTH, KEPT, KEPT_COMMANDS, PAUSE, PAUSE_PERIOD, SERVICE, WORK, YOUNG_COMMANDS, growing_work_ns,
+    AGEING, KEPT, KEPT_COMMANDS, PAUSE, PAUSE_PERIOD, SERVICE, WORK, YOUNG_COMMANDS,
 };
 
 use super::closed_loops::COMMANDS;
@@ -16,6 +16,8 @@ use crate::accuracy::site::System;
 const SIMULATED_PER_S: f64 = 3_200.0;
 /// The clients of a life in real time.
 const CLIENTS: usize = 256;
+/// The key with which a library lives in real time.
+const SOCKETS: &str = "network = { kind = \"tcp\" }\n";
 
 pub(super) fn plan(plan: &mut Plan) {
     if plan.is(System::Library) {
@@ -24,11 +26,9 @@ pub(super) fn plan(plan: &mut Plan) {
         ageing_in_real_time(plan);
     }
 
-    // A library lives in real time if it has sockets.
     plan.add_each(&[Property::Tail, Property::TimeOuts, Property::Capacity, Property::Busy], |planted| {
         let commands = COMMANDS.max((2.0 * planted.closed_per_s(CLIENTS)).round());
-        let network =
-            if planted.site.system == System::Library { "network = { kind = \"tcp\" }\n" } else { "" };
+        let network = if planted.site.system == System::Library { SOCKETS } else { "" };
         Experiment::new(planted.site, planted.property.name(), life(commands, planted.timeout_ms()) + network)
             .planting(planted.closed_settings())
             .expecting(planted.closed(CLIENTS).answers(&[
@@ -72,31 +72,31 @@ fn simulated(plan: &mut Plan) {
         .expecting([value(AGEING_FACTOR, 1.0 + ageing_percent / 100.0)]);
     plan.add(ageing);
 
-    let constant_ns = growing_work_ns(1, 1) as f64;
-    let constant = Experiment::new(plan.site, "constant-work", life(COMMANDS, PATIENT_TIMEOUT_MS))
-        .planting([(GROWTH, 1.0)])
-        .expecting([value(YOUNG_NS_PER_COMMIT, constant_ns), value(AGED_NS_PER_COMMIT, constant_ns)]);
-    plan.add(constant);
+    // A simulated life scales its times to the machine's usual speed, so only one in real time has an absolute answer.
+    plan.add(ageing_loop(plan, SOCKETS));
 }
 
-fn ageing_in_real_time(plan: &mut Plan) {
-    const PAUSE_MS: f64 = 1_000.0;
-    // The server's own code and threads take some megabytes.
-    const LEAST_BYTES: f64 = 300e6;
+/// Returns the experiment on the work of a closed loop that ages.
+fn ageing_loop(plan: &Plan, network: &str) -> Experiment {
+    // Sockets and clients take some microseconds for each command.
+    const LEAST_WORK_US: f64 = 200.0;
 
-    let work_ns = plan.parameters.get(WORK) * 1e3;
+    let work_ns = plan.parameters.get(WORK).max(LEAST_WORK_US) * 1e3;
     let factor = 1.0 + plan.parameters.get(AGEING) / 100.0;
-    let ageing = Experiment::new(plan.site, "ageing", life(COMMANDS, PATIENT_TIMEOUT_MS))
-        .planting([
-            (WORK, work_ns / 1e3),
-            (AGEING, plan.parameters.get(AGEING)),
-            (YOUNG_COMMANDS, COMMANDS / 2.0),
-        ])
+    Experiment::new(plan.site, "ageing-in-a-loop", life(2.0 * COMMANDS, PATIENT_TIMEOUT_MS) + network)
+        .planting([(WORK, work_ns / 1e3), (AGEING, plan.parameters.get(AGEING)), (YOUNG_COMMANDS, COMMANDS)])
         .expecting([
             value(YOUNG_NS_PER_COMMIT, work_ns),
             value(AGED_NS_PER_COMMIT, factor * work_ns),
             value(AGEING_FACTOR, factor),
-        ]);
+        ])
+        .slow()
+}
+
+fn ageing_in_real_time(plan: &mut Plan) {
+    const PAUSE_MS: f64 = 1_000.0;
+    // The server's own code and threads take about 30 MB.
+    const LEAST_BYTES: f64 = 600e6;
 
     // One life can't tell its own pause from the machine's. The pause is far longer than the clients' queue.
     let length = 2.0 * COMMANDS;
@@ -119,5 +119,5 @@ fn ageing_in_real_time(plan: &mut Plan) {
     } else {
         plan.excuse(HEAP_OF_OTHERS, &[SETTLED_HEAP_BYTES]);
     }
-    plan.experiments.extend([pausing, ageing.slow()]);
+    plan.experiments.extend([pausing, ageing_loop(plan, "")]);
 }

@@ -119,9 +119,11 @@ pub(super) fn responses(planted: Planted, measure: &str) -> Experiment {
     let load = steady(rate_per_s, planted.warm_up_s(), STEADY_S, measure);
     let scenario = format!("replicas = 1\ntimeout_ms = {}\n{load}", planted.timeout_ms());
 
+    let answers = planted.open(rate_per_s, STEADY_S).answers(&OF_RESPONSES);
+
     Experiment::new(planted.site, planted.property.name(), scenario)
         .planting(planted.open_settings())
-        .expecting(planted.open(rate_per_s, STEADY_S).answers(&OF_RESPONSES))
+        .expecting(answers.into_iter().map(|answer| planted.with_backlog(answer)))
 }
 
 /// Returns the experiment on CPU time.

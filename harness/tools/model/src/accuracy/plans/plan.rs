@@ -74,7 +74,7 @@ impl Plan {
 
     /// Returns the work per command below saturation, where every request also wakes threads.
     pub(super) fn unsaturated_work_us(&self) -> f64 {
-        self.parameters.get(WORK).max(if self.is(System::Server) { 10_000.0 } else { 1_000.0 })
+        self.parameters.get(WORK).max(if self.is(System::Server) { 10_000.0 } else { 2_500.0 })
     }
 
     /// Returns the memory that is kept per command, raised until the memory of so many commands is at least `bytes`.

@@ -92,8 +92,8 @@ fn memory_of_library(plan: &mut Plan) {
 fn memory_of_server(plan: &mut Plan) {
     const RATE_PER_S: f64 = 1_000.0;
     const SECONDS: f64 = 3.0;
-    // The server's own code and threads take some megabytes.
-    const LEAST_BYTES: f64 = 300e6;
+    // The server's own code and threads take about 30 MB.
+    const LEAST_BYTES: f64 = 600e6;
 
     let kept = plan.kept_bytes(RATE_PER_S * SECONDS, LEAST_BYTES);
     let scenario = format!("replicas = 1\n{}", phases::steady(RATE_PER_S, 0.0, SECONDS, RESOURCES));

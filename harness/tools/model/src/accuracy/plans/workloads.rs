@@ -68,10 +68,6 @@ pub(super) fn times(plan: &mut Plan) {
     plan.add(constant.expecting([value(TOTAL_CPU_NS, SMALL_COMMANDS * growing_work_ns(1, 1) as f64)]));
     plan.excuse("it is counted in virtual time", WORKLOAD_COUNTS);
 
-    if !plan.is(System::Library) {
-        plan.excuse("the growth of a replica program is judged by the bytes that it sends", &[AGEING_FACTOR]);
-        return;
-    }
     for (law, name) in (1..).zip(["constant-growth", "logarithmic-growth", "linear-growth"]) {
         let factor = mean_work_ns(law, 2_048) / mean_work_ns(law, 512);
         let growing = workload(plan, name, "pending_writes").planting([(GROWTH, law.into()), (FLUSHES, 1.0)]);
