@@ -476,10 +476,16 @@ impl ScenarioResult {
 
     /// Returns whether the measured phases of an open loop ended without a backlog or failures.
     fn kept_up(&self, success: f64) -> bool {
-        let (sent, succeeded) = self
-            .measured_intervals()
-            .fold((0.0, 0.0), |sum, one| (sum.0 + one.sent as f64, sum.1 + one.succeeded as f64));
-        sent > 0.0 && success >= MIN_KEPT_UP_RATIO && succeeded >= MIN_KEPT_UP_RATIO * sent
+        let keeps_pace_from = |start_s: f64| {
+            let intervals = self.measured_intervals().skip_while(|one| one.start_s < start_s);
+            let (sent, succeeded) = intervals
+                .fold((0.0, 0.0), |sum, one| (sum.0 + one.sent as f64, sum.1 + one.succeeded as f64));
+            sent > 0.0 && succeeded >= MIN_KEPT_UP_RATIO * sent
+        };
+
+        // The first answers of a phase arrive a response time after its start.
+        let first_answer_s = self.measured_intervals().next().map_or(0.0, |first| first.p50_ns as f64 / 1e9);
+        success >= MIN_KEPT_UP_RATIO && (keeps_pace_from(0.0) || keeps_pace_from(first_answer_s))
     }
 
     /// Returns the evidence that response times are mostly queueing time and therefore depend on the offered rate, or

@@ -1,7 +1,7 @@
 use super::*;
 use crate::files;
 use crate::metric::{self, Key};
-use crate::results::{FaultCycle, FaultResult, FaultTimeline};
+use crate::results::{FaultCycle, FaultResult, FaultTimeline, Interval};
 use crate::threshold::{ThresholdOutcome, kept};
 
 const MS: u64 = 1_000_000;
@@ -58,6 +58,29 @@ fn outage_is_bounded_by_request_gaps_and_fault_duration() {
     ] {
         assert_eq!(outage(&fault(outages_ms)), expected);
     }
+}
+
+#[test]
+fn a_load_that_is_served_with_long_response_times_is_kept_up_with() {
+    let is_kept_up = |answers: [u64; 4]| {
+        let mut row = row();
+        let like = *row.measured_intervals().next().unwrap();
+        let interval = |(second, succeeded): (usize, u64)| Interval {
+            start_s: second as f64,
+            duration_s: 1.0,
+            sent: 1_000,
+            succeeded,
+            p50_ns: 200 * MS,
+            ..like
+        };
+        for phase in &mut row.phases {
+            phase.intervals = answers.into_iter().enumerate().map(interval).collect();
+        }
+        row.kept_up(1.0)
+    };
+
+    assert!(is_kept_up([800, 1_000, 1_000, 1_000]));
+    assert!(!is_kept_up([800, 950, 950, 950]));
 }
 
 #[test]
@@ -334,7 +357,7 @@ fn response_times_behind_a_growing_backlog_are_bounds() {
         let measured = row.scenario.measured_kind();
         let phase = row.phases.iter_mut().find(|phase| Some(phase.phase) == measured).unwrap();
         let usual = phase.intervals[0];
-        let interval = |ms| crate::results::Interval { duration_s: 1.0, p50_ns: ms * MS, ..usual };
+        let interval = |ms| Interval { duration_s: 1.0, p50_ns: ms * MS, ..usual };
         phase.intervals = medians_ms.map(interval).into();
         row.number(metric::RESPONSE_NS_P50).unwrap().kind
     };
