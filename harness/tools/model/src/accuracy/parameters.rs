@@ -87,8 +87,8 @@ impl Parameters {
             System::Library => return self.clone(),
             // Its timers are up to 2 ms late, and each round crosses a pipe twice.
             System::Program => (50_000.0, 500.0),
-            // Each request crosses a socket twice, and wakes four threads.
-            System::Server => (20_000.0, 500.0),
+            // Each request wakes four threads, and a virtual machine can be milliseconds late with each.
+            System::Server => (60_000.0, 500.0),
         };
 
         let mut raised = self.clone();

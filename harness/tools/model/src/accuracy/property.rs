@@ -19,8 +19,8 @@ pub(super) const PATIENT_TIMEOUT_MS: f64 = 20_000.0;
 const SATURATING_CLIENTS: usize = 64;
 /// A quantile must be this far from a step in the response times to have an unambiguous value.
 const STEP_MARGIN: f64 = 0.0019;
-/// In real time, the noise of the machine decides a shorter time above the median.
-const SHORTEST_TAIL_NS: f64 = 4e6;
+/// In real time, the machine decides a shorter time above the median: on a virtual machine, one sleep in a hundred ends 2 ms late.
+const SHORTEST_TAIL_NS: f64 = 25e6;
 /// The same for the wait behind a stop or a backlog, whose beginning is known only to a few milliseconds.
 const SHORTEST_WAIT_NS: f64 = 40e6;
 

@@ -9,6 +9,7 @@ use super::resources::OF_RESOURCES;
 use crate::accuracy::answer::value;
 use crate::accuracy::experiment::Experiment;
 use crate::accuracy::property::{PATIENT_TIMEOUT_MS, Property};
+use crate::accuracy::site::System;
 
 /// A search that ends at once, for experiments on the phases before it.
 const NO_SEARCH: &str =
@@ -40,8 +41,14 @@ pub(super) fn search(plan: &mut Plan) {
     let work_us = plan.parameters.get(WORK);
     let working = Experiment::new(plan.site, "work-at-saturation", search_below(1e6 / work_us))
         .planting([(WORK, work_us)])
-        .expecting([value(SATURATED_CPU_NS_PER_COMMIT, work_us * 1e3), value(MAXIMUM_PER_S, 1e6 / work_us)]);
-    plan.add(working.slow());
+        .expecting([value(MAXIMUM_PER_S, 1e6 / work_us)])
+        .slow();
+    if plan.is(System::Program) {
+        plan.add(working);
+        plan.excuse("a search does not replay a program's probes", &[SATURATED_CPU_NS_PER_COMMIT]);
+    } else {
+        plan.add(working.expecting([value(SATURATED_CPU_NS_PER_COMMIT, work_us * 1e3)]));
+    }
 
     plan.add_each(&[Property::Tail], |planted| phases::responses(planted, NO_SEARCH));
     plan.add(phases::work(plan, NO_SEARCH));
