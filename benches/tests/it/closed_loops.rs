@@ -16,6 +16,10 @@ timeout_ms = 700000
 measure = { kind = "exact", replicas = [1], clients = [1], warm_up_commits = 300, commits = 100, recovery = false }
 
 [[scenario]]
+name = "single_client"
+measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1], commits = 200, recovery = false }
+
+[[scenario]]
 name = "sweep"
 timeout_ms = 60000
 measure = { kind = "scalability", replicas = [1], clients = [64], rounds = 2 }
@@ -60,6 +64,14 @@ fn a_short_simulated_loop_has_the_rate_of_its_mean_delay() {
 fn requests_without_an_answer_time_out_in_a_simulated_warm_up_too() {
     let cell = only_cell(run("--scenario long_warm_up --protocol reference --set unanswered_percent=1"));
     assert_eq!(cell.metric(metric::SUCCESS_RATIO).unwrap().value, 0.99);
+}
+
+#[test]
+fn the_probes_of_reads_and_flushes_outlast_requests_without_an_answer() {
+    let row =
+        run("--scenario single_client --protocol reference --set unanswered_percent=10 --set flushes=2");
+    let flushes = row.metrics.iter().find(|one| one.key.has_quantity_of(metric::FLUSHES_IN_SEQUENCE));
+    assert_eq!(flushes.unwrap().value, 2.0);
 }
 
 #[test]

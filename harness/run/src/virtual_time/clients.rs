@@ -187,18 +187,25 @@ impl VirtualClients {
         Ok(self.take_answers())
     }
 
-    /// Sends a request now, and returns its answer. Returns `None` if it got none, although the cluster answers the next.
+    /// Sends a request now, and [waits for it](Self::wait_for_last).
     pub(crate) fn send_and_wait(&mut self) -> Result<Option<Answered>, RunError> {
-        if let Some(answered) = self.try_request() {
-            return Ok(Some(answered));
-        }
-        self.try_request().map(|_| None).ok_or(RunError::Stalled(STALL_TIMEOUT_S))
+        self.send(self.now(), NEVER);
+        self.wait_for_last()
     }
 
-    fn try_request(&mut self) -> Option<Answered> {
-        let id = CommandId(self.submitted);
-        let limit = self.now() + LONGEST_WAIT;
+    /// Returns the answer to the last request. Returns `None` if it got none, although the cluster answers the next.
+    pub(crate) fn wait_for_last(&mut self) -> Result<Option<Answered>, RunError> {
+        if let Some(answered) = self.answer_to_last() {
+            return Ok(Some(answered));
+        }
+
         self.send(self.now(), NEVER);
+        self.answer_to_last().map(|_| None).ok_or(RunError::Stalled(STALL_TIMEOUT_S))
+    }
+
+    fn answer_to_last(&mut self) -> Option<Answered> {
+        let id = CommandId(self.submitted - 1);
+        let limit = self.now() + LONGEST_WAIT;
         while self.run_until_answer(limit) {
             if let Some(answered) = self.take_answers().into_iter().find(|answered| answered.id == id) {
                 return Some(answered);

@@ -69,7 +69,7 @@ fn median_write_ns(clients: &mut VirtualClients) -> Result<Option<u64>, RunError
         let sent = clients.now() + WRITE_INTERVAL + INTERVAL_SPREAD.mul_f64((index as f64 * GOLDEN).fract());
         let is_write = !clients.next_is_read();
         clients.send(sent, sent + CLIENT_TIMEOUT);
-        let committed = clients.wait()?.into_iter().filter(|answer| is_write && answer.outcome.is_ok());
+        let committed = clients.wait_for_last()?.filter(|answer| is_write && answer.outcome.is_ok());
         times.extend(committed.map(|answer| answer.answered.0 - sent.0));
     }
     times.sort_unstable();

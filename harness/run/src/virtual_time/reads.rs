@@ -118,10 +118,9 @@ fn measure_reads(job: &Job, spec: &SimulationSpec, way: &ReadMode) -> Result<Rea
     let mut latencies = ExactTimes::default();
     for _ in 0..READS {
         clients.send_read(clients.now(), NEVER);
-        clients
-            .wait()?
-            .iter()
-            .for_each(|answered| latencies.add_time(answered.decided.0 - answered.taken_up.0));
+        if let Some(answered) = clients.wait_for_last()? {
+            latencies.add_time(answered.decided.0 - answered.taken_up.0);
+        }
     }
     let ended = clients.now();
     let after = sent(&clients);
