@@ -64,8 +64,14 @@ pub fn outlasted_stress(row: &ScenarioResult) -> bool {
         && stress.is_some_and(|stress| stress.intervals.iter().all(Interval::was_sent))
 }
 
-fn achieved_per_s(interval: &Interval) -> f64 {
-    interval.succeeded as f64 / interval.duration_s
+/// Joins the counts of neighbouring intervals with the same offered rate. The best of many short ones would only be lucky.
+fn steps_of(intervals: &[Interval]) -> impl Iterator<Item = Interval> {
+    intervals.chunk_by(|a, b| a.offered_per_s == b.offered_per_s).map(|step| Interval {
+        duration_s: step.iter().map(|one| one.duration_s).sum(),
+        sent: step.iter().map(|one| one.sent).sum(),
+        succeeded: step.iter().map(|one| one.succeeded).sum(),
+        ..step[0]
+    })
 }
 
 fn throughput_summary(
@@ -77,10 +83,13 @@ fn throughput_summary(
     let seconds: f64 = intervals.iter().map(|interval| interval.duration_s).sum();
     let succeeded: u64 = intervals.iter().map(|interval| interval.succeeded).sum();
     let best = |least_success: f64| {
-        let steps = intervals.iter().filter(|interval| interval.pace() >= least_success);
+        let steps = steps_of(intervals).filter(|step| step.pace() >= least_success);
         // A rate holds if most of its probes do, whatever the success of the others.
         let points = curve.iter().filter(|point| point.held || point.success >= least_success);
-        steps.map(achieved_per_s).chain(points.map(|point| point.achieved_per_s)).max_by(f64::total_cmp)
+        steps
+            .map(|step| step.committed_per_s())
+            .chain(points.map(|point| point.achieved_per_s))
+            .max_by(f64::total_cmp)
     };
     ThroughputSummary {
         average_per_s: if seconds > 0.0 { succeeded as f64 / seconds } else { 0.0 },
@@ -270,5 +279,10 @@ mod tests {
         let curve = vec![probe(700.0, 1.0), probe(800.0, 0.9)];
         let summary = throughput_summary(&intervals, &Target::default(), knee, curve);
         assert_eq!((summary.optimal_per_s, summary.maximum_per_s), (Some(700.0), 800.0), "probes count too");
+
+        // One request in ten fails, and the answers come in bursts.
+        let uneven = [interval(0, 100.0, 70, 1), interval(1, 100.0, 20, 1)];
+        let summary = throughput_summary(&uneven, &Target::default(), knee, Vec::new());
+        assert_eq!((summary.optimal_per_s, summary.maximum_per_s), (None, 90.0));
     }
 }
