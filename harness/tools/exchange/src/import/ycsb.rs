@@ -228,12 +228,25 @@ impl YcsbRun {
                 }
             })
             .collect();
+        share_success_with_intended(&mut rows);
+
         // It is not the sum of the other rates, because a read-modify-write also counts as a read and as an update.
         let per_s = self.overall.get("throughput(ops/sec)").copied();
         if per_s.is_some() {
             rows.push(ImportedRow { requests: OVERALL.into(), per_s, ..ImportedRow::default() });
         }
         (!rows.is_empty() || !self.overall.is_empty()).then(|| rows.into())
+    }
+}
+
+/// Gives a row such as `Intended-READ` the success of `READ`. It has the same requests, and no `Return=` lines of its own.
+fn share_success_with_intended(rows: &mut [ImportedRow]) {
+    let by_name: IndexMap<String, f64> = rows
+        .iter()
+        .filter_map(|row| Some((format!("INTENDED-{}", row.requests.to_ascii_uppercase()), row.success?)))
+        .collect();
+    for row in rows {
+        row.success = row.success.or(by_name.get(&row.requests.to_ascii_uppercase()).copied());
     }
 }
 

@@ -68,6 +68,7 @@ fn ycsb_has_times_with_and_without_waiting() {
     assert_eq!((ns(read, 99.0), ns(read, 100.0)), (295e3, 9e6));
     let intended = row(&imported, "Intended-READ");
     assert_eq!((intended.with_waiting, ns(intended, 99.0)), (Some(true), 665_087e3));
+    assert!(intended.success == Some(0.99) && intended.is_bound(99.0));
     assert!(
         import_text("[OVERALL], RunTime(ms), soon").unwrap_err().contains("line 1: `soon` is not a number")
     );
