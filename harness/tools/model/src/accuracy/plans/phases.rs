@@ -86,6 +86,9 @@ pub(super) fn excuse_phases(plan: &mut Plan) {
     const AS_IN_LOAD: &str =
         "it needs a load of its own, which runs once, in the kind `load`; the code is the same";
     plan.excuse(AS_IN_LOAD, &FAR_PERCENTILES);
+    if plan.is(System::Library) {
+        plan.excuse(AS_IN_LOAD, &[RESPONSE_NS_P75, RESPONSE_NS_P90, RESPONSE_NS_P95]);
+    }
     plan.excuse(AS_IN_LOAD, &OF_READS);
     plan.excuse(AS_IN_LOAD, &[BREAKING_POINT_PER_S, RECOVERY_NS]);
     plan.excuse("the same code computes it in the kind `latency`, where it has its answer", &OF_BREAKDOWN);
