@@ -93,6 +93,9 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
             let names: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
             serde_json::to_string(&names)?
         }
+        ChildRequest::Implementation { protocol } => {
+            serde_json::to_string(suite.get(&protocol)?.protocol.descriptor().implementation)?
+        }
         ChildRequest::Block(block) => serde_json::to_string(&measure_row_block(suite, &block)?)?,
         ChildRequest::Profile { block, seconds } => {
             serde_json::to_string(&sample_block(suite, &block, seconds)?)?

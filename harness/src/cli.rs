@@ -40,13 +40,15 @@ use consensus_bench_data::escape::printable;
 use consensus_bench_data::scenario;
 use consensus_bench_exchange::command::{export, import, mcp, receipt};
 use consensus_bench_explore::command as explore;
+use consensus_bench_gate::GateError;
+use consensus_bench_gate::command::output::OwedReports;
 use consensus_bench_gate::command::{calibrate_gate, coverage, gate, prove};
 use consensus_bench_history::command as history;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_load::reference;
 use consensus_bench_model::command::{accuracy, check, model, quorums, validate};
 use consensus_bench_process::child;
-use consensus_bench_process::exit::{EXIT_OK, EXIT_USAGE, final_code, with_final_code};
+use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_USAGE, final_code, with_final_code};
 use consensus_bench_process::output::{check_stdout, note, with_own_command};
 use consensus_bench_profile::command as profile;
 use consensus_bench_run::stoppable;
@@ -229,11 +231,7 @@ pub fn main(suite: &Suite) -> ExitCode {
     let definition =
         definition(has_server_preset() || suite.all().iter().any(|one| is_server(&*one.protocol)));
     let matches = match_arguments(&definition);
-    with_final_code(|| {
-        parse(matches)
-            .and_then(|command| run_command(suite, command, definition))
-            .unwrap_or_else(report_failure)
-    })
+    with_final_code(|| run_matches(matches, definition, || Ok(suite.clone())).unwrap_or_else(report_failure))
 }
 
 /// Runs the command line of a suite that has its own flags. These flags are accepted before and after every subcommand,
@@ -268,14 +266,13 @@ pub fn main_with_flags<Flags: clap::Args>(
     let levels = std::iter::successors(Some(&matches), |level| Some(level.subcommand()?.1));
     let flags =
         levels.map(|level| Flags::from_arg_matches(level).unwrap_or_else(exit_with_message)).collect();
-    let run = || {
-        let command = parse(matches)?;
+    let suite = || {
         let suite = suite(flags).map_err(|error| Failure::usage(printable(&error)))?;
         // `suite` may start the program again, which would repeat notes that were printed before.
         notes.iter().for_each(|line| note!("{line}"));
-        run_command(&suite, command, definition)
+        Ok(suite)
     };
-    with_final_code(|| run().unwrap_or_else(report_failure))
+    with_final_code(|| run_matches(matches, definition, suite).unwrap_or_else(report_failure))
 }
 
 /// Runs this process as the planted replica program or server, if their manifest has started it.
@@ -333,12 +330,38 @@ fn has_server_preset() -> bool {
     scenario::usual_profile() == "servers"
 }
 
-/// Parses the subcommand, and replaces paths of manifests with the names of their protocols.
-fn parse(mut matches: clap::ArgMatches) -> Result<Subcommands, Failure> {
-    names::refuse_settings_in_rows(&matches)?;
+/// Runs the subcommand of these arguments. Its report files are removed before anything can fail, and every ending writes them.
+fn run_matches(
+    mut matches: clap::ArgMatches,
+    definition: clap::Command,
+    suite: impl FnOnce() -> Result<Suite, Failure>,
+) -> Result<u8, Failure> {
+    let rows_are_plain = names::refuse_settings_in_rows(&matches);
     let mut command = Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(exit_with_message).command;
-    manifests::resolve_paths(names::protocol_arguments(&mut command))?;
-    Ok(command)
+    let owed = match &command {
+        Subcommands::Gate(gate) => gate.judging.owed_reports(gate.base.clone()),
+        Subcommands::Compare(compare) => compare.judging.owed_reports(Some(compare.a.clone())),
+        _ => OwedReports::default(),
+    };
+    owed.clear()?;
+
+    let run = || {
+        rows_are_plain?;
+        manifests::resolve_paths(names::protocol_arguments(&mut command)).inspect_err(|failure| {
+            if failure.code == EXIT_TOOL && matches!(command, Subcommands::Gate(_)) {
+                owed.write_unbuilt_head(failure);
+            }
+        })?;
+        run_command(&suite()?, command, definition)
+    };
+    let ended = run();
+
+    match &ended {
+        Err(failure) => owed.write_failure(failure),
+        Ok(EXIT_INTERRUPTED) => owed.write_failure(&GateError::Interrupted.into()),
+        Ok(_) => {}
+    }
+    ended
 }
 
 fn run_command(suite: &Suite, mut command: Subcommands, definition: clap::Command) -> Result<u8, Failure> {

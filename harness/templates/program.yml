@@ -21,7 +21,8 @@ jobs:
           fetch-depth: 0
           # The change itself and not its merge into the main branch.
           ref: ${{ github.event.pull_request.head.sha }}
-      # The runner has Go, a C compiler and Python. Install what else the manifest needs here.
+      # The runner has Go, a C compiler and Python. Install other tools here, but not your library:
+      # the manifest's `build` does that for each side.
       - uses: actions/cache/restore@v6
         id: cache
         with:

@@ -168,7 +168,9 @@ fn invalid_input_gets_one_line_and_its_exit_code() {
     expect("--base=--all", 2, "no commit");
     repository.write("comment.md", "an earlier pass");
     expect("--policy nowhere.toml --write markdown=comment.md", 2, "policy nowhere.toml: ");
-    assert!(!repository.path().join("comment.md").exists());
+    let comment = std::fs::read_to_string(repository.path().join("comment.md")).unwrap();
+    assert!(comment.contains("No verdict") && comment.contains("nowhere.toml"), "{comment}");
+    std::fs::remove_file(repository.path().join("comment.md")).unwrap();
     expect("--tier exact --protocol zab,raft-rs", 2, "no protocol `zab`");
     repository.write("other.toml", "[[rule]]\ntier = \"exact\"\nmetric = \"mesages*\"\neffect = \"warn\"");
     expect("--tier exact --policy other.toml", 2, "rule 1: tier exact has no metric `mesages*`");
@@ -179,7 +181,7 @@ fn invalid_input_gets_one_line_and_its_exit_code() {
     repository
         .write("other.toml", "[[rule]]\ntier = \"targets\"\nmetric = \"respnse_ns_p99\"\nat_most = 1e6");
     // With two tiers, an error that occurred after a tier had run would be a line of the report instead.
-    expect("--tier exact,targets --policy other.toml", 2, "tier targets has no metric `respnse_ns_p99`");
+    expect("--tier exact,targets --policy other.toml", 2, "no metric is called `respnse_ns_p99`");
     expect("--tier paired", 5, "paired: there is no base: give one with `--base`");
     repository.write("baselines/exact.json", "{}");
     expect("--tier paired --base HEAD", 2, "the working tree has changes");

@@ -2,7 +2,6 @@
 //! `benches/manifests`.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use consensus_bench_schedules::{Promise, Schedule, ScheduleParameters};
 use protocol_core::{Settings, patient};
@@ -30,6 +29,17 @@ fn example(language: &str) -> Place {
     for entry in place.path().join("example").read_dir().unwrap().map(Result::unwrap) {
         std::fs::rename(entry.path(), place.path().join(entry.file_name())).unwrap();
     }
+    place
+}
+
+/// Returns the Python example with a policy that counts only the small `cost`.
+fn gated_example() -> Place {
+    let place = example("python");
+    let policy =
+        "[scenarios]\nfiles = [\"../small.toml\"]\n[exact]\nscenarios = [\"cost\"]\nseeded_scenarios = []\n";
+    std::fs::create_dir(place.path().join("ci")).unwrap();
+    std::fs::write(place.path().join("ci/policy.toml"), policy).unwrap();
+    edit(&place, ".gitignore", "/target", "/home");
     place
 }
 
@@ -105,17 +115,8 @@ fn cpu_time_is_that_of_the_program_and_the_row_says_so() {
 #[test]
 fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
     skip::unless!(has_python());
-    let place = example("python");
-    let git = |words: &str| {
-        let mut git = Command::new("git");
-        git.current_dir(place.path()).args(["-c", "user.name=test", "-c", "user.email=test@localhost"]);
-        assert!(git.args(words.split(' ')).output().unwrap().status.success(), "git {words}");
-    };
-    let policy =
-        "[scenarios]\nfiles = [\"../small.toml\"]\n[exact]\nscenarios = [\"cost\"]\nseeded_scenarios = []\n";
-    std::fs::create_dir(place.path().join("ci")).unwrap();
-    std::fs::write(place.path().join("ci/policy.toml"), policy).unwrap();
-    edit(&place, ".gitignore", "/target", "/home");
+    let place = gated_example();
+    let git = |words: &str| place.git(words);
     let run = |arguments: &str| place.run(arguments);
     assert!(run(&format!("baseline exact --protocol {MANIFEST}")).status.success());
     ["init --quiet", "add .", "commit --quiet -m base"].into_iter().for_each(git);
@@ -144,6 +145,63 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
     let output = run(&format!("gate --protocol {MANIFEST} --tier paired --base broken"));
     let said = text(&output.stdout) + &text(&output.stderr);
     assert!(!output.status.success() && said.contains("the base ran"), "{said}");
+}
+
+#[test]
+fn a_library_that_both_sides_import_from_one_place_gets_no_verdict_if_it_is_edited() {
+    skip::unless!(has_python());
+    let place = gated_example();
+    let sources = place.path().join("src");
+    std::fs::create_dir_all(sources.join("library")).unwrap();
+    std::fs::write(sources.join("library/__init__.py"), "COPIES = 1\n").unwrap();
+
+    // An editable installation also adds the working tree to the path.
+    edit(
+        &place,
+        "protocol.toml",
+        "command = [",
+        &format!("command = ['env', 'PYTHONPATH={}', ", sources.display()),
+    );
+    edit(&place, "main.py", "PRIMARY = 0", "import library\nPRIMARY = 0");
+    place.git("init --quiet");
+    place.commit();
+    let gate = format!("gate --protocol {MANIFEST} --tier exact --base HEAD^");
+
+    std::fs::write(place.path().join("test_library.py"), "import library\n").unwrap();
+    place.commit();
+    assert!(place.says(&gate).starts_with("Passed"));
+
+    edit(&place, "src/library/__init__.py", "1", "5");
+    place.commit();
+    let output = place.run(&gate);
+    let said = (text(&output.stdout) + &text(&output.stderr)).replace("\n  ", " ");
+    assert!(
+        !output.status.success() && said.contains("the change edits `library`, but both sides import it"),
+        "{said}"
+    );
+}
+
+#[test]
+fn a_head_that_does_not_build_replaces_the_reports_of_an_earlier_pass() {
+    skip::unless!(has_python());
+    let place = gated_example();
+    place.git("init --quiet");
+    place.commit();
+    let gate = format!(
+        "gate --protocol {MANIFEST} --tier exact --base HEAD --write markdown=home/comment.md --write junit=home/junit.xml"
+    );
+    let written = |file: &str| std::fs::read_to_string(place.home().join(file)).unwrap();
+    place.says(&gate);
+    assert!(written("comment.md").contains("Passed"));
+
+    let build = "build = ['sh', '-c', 'echo a planted error >&2; false']\n[replica]";
+    edit(&place, "protocol.toml", "[replica]", build);
+    place.commit();
+    assert_eq!(place.run(&gate).status.code(), Some(1));
+
+    let comment = written("comment.md");
+    assert!(comment.contains("a planted error") && !comment.contains("Passed"), "{comment}");
+    assert!(written("junit.xml").contains("<failure"));
 }
 
 /// Returns the Python example with a deliberate bug. `arguments` are passed to `broken_replica.py`.

@@ -43,6 +43,7 @@ mod own_resources;
 mod place;
 mod plans;
 mod planted_changes;
+mod planted_losses;
 mod processes;
 mod profile;
 mod published;

@@ -94,6 +94,19 @@ impl Place {
         text(&output.stdout)
     }
 
+    /// Runs git in the folder, and asserts that it succeeds.
+    pub fn git(&self, arguments: &str) {
+        let mut git = Command::new("git");
+        git.current_dir(self.path()).args(["-c", "user.name=test", "-c", "user.email=test@localhost"]);
+        assert!(git.args(arguments.split(' ')).output().unwrap().status.success(), "git {arguments}");
+    }
+
+    /// Commits all files of the folder.
+    pub fn commit(&self) {
+        self.git("add .");
+        self.git("commit --quiet -m change");
+    }
+
     pub fn json(&self, arguments: &str) -> Value {
         serde_json::from_str(&self.says(arguments)).unwrap()
     }

@@ -1,7 +1,6 @@
 //! Compares results with a baseline by running both programs again, interleaved. Only these new runs decide verdicts on
 //! timings. Numbers that were stored at different times are shown without a verdict.
 
-mod counts;
 mod dropped;
 mod json;
 mod options;
@@ -127,7 +126,7 @@ pub fn compare_recorded(
     }
     found.counts.findings.extend(unbuilt_finding(sides, selection, &of_both, &mut subjects));
 
-    let mut report = found.report(Scope::Stored, [stored.a.clone(), stored.b.clone()], policy);
+    let mut report = found.report(Scope::Stored, [stored.a.clone(), stored.b.clone()]);
     report.notes = origins::notes(sides.map(|side| side.recorded));
     let [before, now] = sides.map(|side| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline()));
     if before != now {

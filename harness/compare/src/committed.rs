@@ -101,7 +101,7 @@ pub fn has_task_changed(old: &ExactValues, new: &ExactValues, row: &str) -> bool
     old.task(row).zip(new.task(row)).is_some_and(|(old, new)| old != new)
 }
 
-/// Judges one value. Returns what it shows and why, or `None` if there is nothing to report.
+/// Judges one value. Returns what it shows and why, or `None` if it is unchanged.
 fn judge_value(
     change: Change,
     rule: CountRule,
@@ -113,9 +113,10 @@ fn judge_value(
         (None, _, ReferenceSource::Committed(command)) => {
             (FindingVerdict::Missing, Some(format!("this metric is not committed; `{command}` adds it")))
         }
+        (Some(old), Some(new), _) if old == new => return None,
         // A reference is fixed, so the tolerance refers to it in both directions.
         (Some(old), Some(new), _) if !(CountRule { better: Better::Neither, ..rule }).matters(old, new) => {
-            return None;
+            return Some((Fact::Change(change), None));
         }
         (Some(old), Some(new), ReferenceSource::Base) => (rule.direction(old, new), None),
         (_, _, ReferenceSource::Committed(command)) => (
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn only_changes_beyond_the_tolerance_are_reported() {
+    fn every_change_is_reported_and_the_tolerance_chooses_its_verdict() {
         let one = |before, now, tolerance: &str| {
             let side = |value| values(&[("cost/a", &[("m", value)])]);
             let policy = Policy::parse(Path::new("p"), &format!("[exact]\ntolerance = {tolerance}")).unwrap();
@@ -212,14 +213,14 @@ mod tests {
             judge.1.first().map(|finding| finding.verdict())
         };
         assert_eq!(one(1000.0, 1000.0, "0.01"), None);
-        assert_eq!(one(1000.0, 1010.0, "0.01"), None);
+        assert_eq!(one(1000.0, 1010.0, "0.01"), Some(FindingVerdict::Passed));
         assert_eq!(one(1000.0, 1010.001, "0.01"), Some(FindingVerdict::Regressed));
-        assert_eq!(one(1000.0, 990.0, "0.01"), None);
+        assert_eq!(one(1000.0, 990.0, "0.01"), Some(FindingVerdict::Passed));
         assert_eq!(one(1000.0, 989.999, "0.01"), Some(FindingVerdict::Improved));
         assert_eq!(one(0.0, 0.001, "0.01"), Some(FindingVerdict::Regressed));
         assert_eq!(one(0.0, 0.0, "0.01"), None);
         // A product that is not exact in binary: 0.07 · 1.01.
-        assert_eq!(one(0.07, 0.0707, "0.01"), None);
+        assert_eq!(one(0.07, 0.0707, "0.01"), Some(FindingVerdict::Passed));
         assert_eq!(one(3.0, 3.0 + 1.0 / 1024.0, "0.0"), Some(FindingVerdict::Regressed));
     }
 
@@ -243,12 +244,10 @@ mod tests {
     }
 
     #[test]
-    fn tolerated_and_ignored_changes_are_not_reported() {
+    fn only_ignored_changes_are_not_reported() {
         let policy = "[exact]\ntolerance = 0.25\n[[rule]]\nmetric = \"less\"\neffect = \"ignore\"";
         let reported = verdicts(ReferenceSource::Base, policy);
-        assert!(
-            reported.iter().all(|(name, _)| name != "cost/a more" && name != "cost/a less"),
-            "{reported:?}"
-        );
+        assert!(reported.contains(&("cost/a more".into(), FindingVerdict::Passed)), "{reported:?}");
+        assert!(reported.iter().all(|(name, _)| name != "cost/a less"), "{reported:?}");
     }
 }

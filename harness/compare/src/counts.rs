@@ -22,9 +22,9 @@ use std::collections::BTreeMap;
 
 use consensus_bench_data::results::Better;
 use consensus_bench_run::workloads::WorkloadOutcome;
-use consensus_bench_stats::{Mean, signed_rank_p};
+use consensus_bench_stats::Mean;
 
-use crate::shift::{FindingVerdict, Shift, Z_POWER, Z_SIGNIFICANT};
+use crate::shift::{FindingVerdict, Shift, shift_of_differences};
 use crate::sides::ComparisonError;
 use crate::sides::run_concurrently;
 use crate::sides::{BASE, HEAD};
@@ -427,16 +427,8 @@ impl Difference {
     }
 
     fn confirmed(&self, metric: &str, rule: &CountRule) -> JudgedCount {
-        let Mean { value, error, margin } = self.mean;
-        let head = self.base + value;
-        let shift = (self.base > 0.0).then(|| Shift {
-            relative: value / self.base,
-            lower: (value - margin) / self.base,
-            upper: (value + margin) / self.base,
-            p: signed_rank_p(&self.by_seed),
-            pairs: self.by_seed.len(),
-            detectable: (Z_SIGNIFICANT + Z_POWER) * error / self.base,
-        });
+        let head = self.base + self.mean.value;
+        let shift = shift_of_differences(self.base, &self.by_seed);
         let verdict = rule.direction(self.base, head);
         JudgedCount {
             metric: metric.into(),

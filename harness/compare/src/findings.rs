@@ -20,8 +20,6 @@ pub struct Findings {
     pub instructions: TierReport,
     /// The findings on timings, including those that have passed.
     pub timings: TierReport,
-    /// The timings that have no verdict, because other programs used the cores.
-    pub busy: Vec<Finding>,
     /// The rows that the head's protocol does not have.
     pub unsupported: Vec<String>,
     /// The protocols that were not timed, because the change cannot reach them.
@@ -38,7 +36,6 @@ impl Default for Findings {
             counts: TierReport::new(Tier::Exact),
             instructions: TierReport::new(Tier::Instructions),
             timings: TierReport::new(Tier::Paired),
-            busy: Vec::new(),
             unsupported: Vec::new(),
             unreached: Vec::new(),
             edits: Arc::default(),
@@ -58,7 +55,6 @@ impl Findings {
         self.counts.include(other.counts);
         self.instructions.include(other.instructions);
         self.timings.include(other.timings);
-        self.busy.extend(other.busy);
         self.unsupported.extend(other.unsupported);
         self.unreached.extend(other.unreached);
         if self.edits.is_empty() {
@@ -66,24 +62,9 @@ impl Findings {
         }
     }
 
-    /// Returns the tier of the timings, with a note on those that a busy machine has prevented.
-    pub fn tier_of_timings(&self, policy: &Policy) -> TierReport {
-        let mut tier = self.timings.clone();
-        let busy: Vec<String> =
-            self.busy.iter().map(|one| format!("{} {}", one.row, one.metric_name())).collect();
-        if !busy.is_empty() {
-            tier.fine_print.push(format!(
-                "not judged, because threads waited for a core for {:.1} % of the time or more: {}",
-                100.0 * policy.paired.run_delay,
-                busy.join(", ")
-            ));
-        }
-        tier
-    }
-
     /// Returns the report on two sides with these names.
-    pub fn report(&self, scope: Scope, sides: [String; 2], policy: &Policy) -> Report {
-        let mut timings = self.tier_of_timings(policy);
+    pub fn report(&self, scope: Scope, sides: [String; 2]) -> Report {
+        let mut timings = self.timings.clone();
         timings.fine_print.extend(describe_unsupported(&self.unsupported));
         let unreached: BTreeSet<&str> = self.unreached.iter().map(String::as_str).collect();
         if !unreached.is_empty() {
@@ -94,11 +75,7 @@ impl Findings {
             Some(self.instructions.clone()).filter(|tier| *tier != TierReport::new(Tier::Instructions));
         let tiers = [self.counts.clone(), timings].into_iter().chain(instructions).collect();
         let [base, head] = sides.map(SideDescription::named);
-        Report {
-            busy: self.busy.clone(),
-            edits: self.edits.clone(),
-            ..Report::new(scope, Some(base), head, tiers)
-        }
+        Report { edits: self.edits.clone(), ..Report::new(scope, Some(base), head, tiers) }
     }
 
     pub(crate) fn of_tier(&mut self, tier: Tier) -> &mut TierReport {
@@ -143,7 +120,6 @@ impl Findings {
     /// Fails each planned check that has neither a finding nor an excuse, with this omission.
     pub(crate) fn close(&mut self, omission: Omission, policy: &Policy) {
         for (tier, row) in std::mem::take(&mut self.open) {
-            let is_busy = self.busy.iter().any(|one| one.row == row);
             let report = self.of_tier(tier);
             // A scenario with reads has a row for each mode.
             let has_result = report
@@ -153,9 +129,6 @@ impl Findings {
             if !has_result && report.status == TierStatus::Ran {
                 let reason = match omission {
                     Omission::Interrupted => "interrupted",
-                    _ if is_busy => {
-                        "other programs used the cores; run the comparison again on a quieter machine"
-                    }
                     _ => "the programs gave no value that can be judged",
                 };
                 report.findings.push(row_finding(tier, &row, Fact::Omitted(omission), reason, policy));

@@ -4,7 +4,7 @@
 //! | module | job |
 //! |---|---|
 //! | [`benchmark`], [`policy`] | what is compared, and what may block |
-//! | [`sides`], [`request`] | the two programs, and what they are asked |
+//! | [`sides`], [`identity`], [`request`] | the two programs, what they start, and what they are asked |
 //! | [`counts`], [`instructions`], [`timings`] | the three kinds of evidence, each with its judge |
 //! | [`stages`] | the order in which a comparison gathers them |
 //! | [`verdict`] | the report, and the one function that decides |
@@ -19,6 +19,7 @@ pub mod committed;
 pub mod counts;
 pub mod edits;
 pub mod findings;
+pub mod identity;
 pub mod instructions;
 pub mod observer;
 pub mod pairing;

@@ -11,7 +11,7 @@ use crate::timings::SamplingPlan;
 use consensus_bench_callgrind::has_line_tables;
 use consensus_bench_data::metric::TOTAL_INSTRUCTIONS;
 use consensus_bench_data::scenario::USUAL_SEED;
-use consensus_bench_process::child::{QUICK, ask};
+use consensus_bench_process::child::{ChildError, QUICK, ask};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::reading::{ReadMode, read_modes};
 use consensus_bench_run::suite::Registration;
@@ -27,10 +27,15 @@ use crate::verdict::{Tier, TierReport, VerdictEffect};
 pub const OTHER_HARNESS: &str = "the harness differs between the sides, so a change in time, instructions or heap need not be the \
     library's, and a gain may hide a loss; build the base with this version of consensus-bench";
 
-/// Returns whether two programs have different harnesses.
+/// Returns whether two programs are known to have different harnesses.
 pub fn harnesses_differ([base, head]: [&Path; 2]) -> bool {
-    let version = |program| ask::<u32>(program, &ChildRequest::Harness, QUICK).ok();
-    base != head && version(base) != version(head)
+    let version = |program| match ask::<u32>(program, &ChildRequest::Harness, QUICK) {
+        Ok(version) => Some(version),
+        // The first harness did not know this request.
+        Err(ChildError::NotUnderstood { .. }) => Some(0),
+        Err(_) => None,
+    };
+    base != head && version(base).zip(version(head)).is_some_and(|(base, head)| base != head)
 }
 
 /// One protocol in the programs of base and head, with the benchmarks on which they are compared.

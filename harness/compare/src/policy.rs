@@ -7,6 +7,7 @@ mod implied_scenarios;
 mod names;
 mod paired;
 mod scenarios;
+mod spelling;
 mod target_names;
 mod workspace;
 
@@ -177,7 +178,8 @@ pub struct PairedPolicy {
     pub confirm_pairs: usize,
     /// The CPU time of the block that each process measures, in milliseconds.
     pub block_ms: f64,
-    /// The limit on the fraction of time that threads wait for a core. Above it, only CPU time is judged.
+    /// The limit on the fraction of time that threads wait for a core. Above it, noise widens the tolerances of rates and
+    /// response times.
     pub run_delay: f64,
 }
 

@@ -29,6 +29,9 @@ pub enum ChildRequest {
     Protocols,
     /// Returns the program's [`HARNESS_VERSION`].
     Harness,
+    /// Returns the library or the server that a protocol runs, with its version.
+    #[allow(missing_docs)]
+    Implementation { protocol: String },
     /// Measures one block of a row, and returns a [`Block`](crate::timings::Block).
     Block(Box<RowBlock>),
     /// Profiles the CPU time of a block by function.

@@ -150,8 +150,6 @@ impl<'a> SeededRow<'a> {
     pub(crate) fn finding(&self, rule: CountRule, count: JudgedCount) -> Finding {
         let JudgedCount { metric, verdict, base, head, shift, reason } = count;
         let ruling = self.policy.ruling(self.tier, &self.name, &metric);
-        let effect =
-            if verdict == FindingVerdict::Inconclusive { VerdictEffect::Warn } else { ruling.effect };
         let CountRule { better, tolerance, .. } = rule;
         let change = Change {
             better,
@@ -163,6 +161,9 @@ impl<'a> SeededRow<'a> {
             owner: ruling.owner,
             ..Change::of(&Key::parse(&metric))
         };
-        Finding { reason: reason.map(String::from), ..Finding::new(&self.name, Fact::Change(change), effect) }
+        Finding {
+            reason: reason.map(String::from),
+            ..Finding::new(&self.name, Fact::Change(change), ruling.effect)
+        }
     }
 }

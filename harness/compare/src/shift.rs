@@ -2,7 +2,7 @@
 
 use consensus_bench_data::results::Better;
 use consensus_bench_stats::{
-    bootstrap_interval, hodges_lehmann, hodges_lehmann_interval, log_ratios, signed_rank_p,
+    Mean, bootstrap_interval, hodges_lehmann, hodges_lehmann_interval, log_ratios, signed_rank_p,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,8 +13,8 @@ pub const MIN_PAIRS: usize = 6;
 const RESAMPLES: usize = 400;
 /// Quantiles of the normal distribution: the value that a shift must exceed for a p below 0.01, and the margin above it
 /// that gives 80 % power.
-pub(crate) const Z_SIGNIFICANT: f64 = 2.576;
-pub(crate) const Z_POWER: f64 = 0.842;
+const Z_SIGNIFICANT: f64 = 2.576;
+const Z_POWER: f64 = 0.842;
 /// The efficiency of the Hodges-Lehmann estimate relative to the mean, which is 3/π for normally distributed
 /// differences (Hollander, Wolfe and Chicken, 3.7).
 const EFFICIENCY: f64 = 0.955;
@@ -158,6 +158,27 @@ pub fn shift_of(pairs: &[(f64, f64)], seed: u64) -> Option<Shift> {
     })
 }
 
+/// Returns the shift from the mean of the first values to that of the second, with an unadjusted p-value. Returns `None`
+/// with fewer than two pairs, or unless the first mean is positive.
+pub(crate) fn shift_of_means(pairs: &[(f64, f64)]) -> Option<Shift> {
+    let differences: Vec<f64> = pairs.iter().map(|(first, second)| second - first).collect();
+    let first = pairs.iter().map(|(first, _)| first).sum::<f64>() / pairs.len() as f64;
+    shift_of_differences(first, &differences)
+}
+
+/// Returns the shift by which the mean of these differences moves a positive value.
+pub(crate) fn shift_of_differences(base: f64, differences: &[f64]) -> Option<Shift> {
+    let Mean { value, error, margin } = Mean::of(differences).filter(|_| base > 0.0)?;
+    Some(Shift {
+        relative: value / base,
+        lower: (value - margin) / base,
+        upper: (value + margin) / base,
+        p: signed_rank_p(differences),
+        pairs: differences.len(),
+        detectable: (Z_SIGNIFICANT + Z_POWER) * error / base,
+    })
+}
+
 /// Returns the shift that is significant in 80 of 100 cases, for roughly normal differences.
 fn detectable(logs: &[f64]) -> f64 {
     let count = logs.len() as f64;
@@ -202,7 +223,7 @@ pub(crate) struct Worsening {
 /// Orients a shift so that halving a throughput is as bad as doubling a time: a throughput of 1 / (1 + x) counts as
 /// worse by x.
 pub(crate) fn worsening(shift: &Shift, better: Better) -> Worsening {
-    let inverse = |relative: f64| (1.0 + relative).recip() - 1.0;
+    let inverse = |relative: f64| (1.0 + relative).max(0.0).recip() - 1.0;
     match better {
         Better::Higher => Worsening {
             estimate: inverse(shift.relative),

@@ -357,9 +357,13 @@ impl Measured {
                 .and_then(Finding::explanation);
             let judged =
                 spec.quantities.iter().filter_map(|one| Some((one, result.metrics.get(one.metric)?)));
-            for (finding, (quantity, judged)) in (first..).zip(judged) {
-                // Throughput and latency follow from the CPU time.
-                if judged.verdict != FindingVerdict::Regressed || quantity.needs_quiet {
+            let with_verdict = found[pairing].timings.findings.iter().enumerate().skip(first);
+            let places: Vec<usize> =
+                with_verdict.filter(|(_, one)| one.shift().is_some()).map(|(place, _)| place).collect();
+            for (finding, (quantity, judged)) in places.into_iter().zip(judged) {
+                // Throughput and latency follow from the CPU time, and no profile explains a failure.
+                if judged.verdict != FindingVerdict::Regressed || quantity.needs_quiet || quantity.is_share()
+                {
                     continue;
                 }
                 if let Some((named, change)) =

@@ -45,8 +45,6 @@ pub struct Report {
     pub machine: Machine,
     /// The tiers, in their order.
     pub tiers: Vec<TierReport>,
-    /// The timings that were left out, because other programs used the cores.
-    pub busy: Vec<Finding>,
     /// The files that the change edits, as far as they are known.
     pub edits: Arc<[EditedFile]>,
     /// Further notes, one sentence each.
@@ -120,7 +118,6 @@ impl Report {
             head,
             machine: machine::describe(),
             tiers,
-            busy: Vec::new(),
             edits: Arc::default(),
             notes: Vec::new(),
             advice: Vec::new(),

@@ -30,7 +30,7 @@ pub use self::interactive::InteractiveChild;
 use self::waiting::Running;
 pub use self::waiting::{ChildExit, output_of, output_with_progress};
 use crate::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
-use crate::printed;
+use crate::{named_manifests, printed};
 use consensus_bench_data::machine::file_system::in_memory;
 
 /// The prefix of the environment variables that name server programs. They are passed to other hosts too.
@@ -120,7 +120,7 @@ pub fn ask_within<T: DeserializeOwned>(
     let failed = |reason: String| ChildError::Failed { program: program.into(), reason };
     let question = serde_json::to_vec(question).map_err(|error| failed(error.to_string()))?;
     // Clear the environment, because its size shifts the stack and thereby changes the speed of unrelated code.
-    command.env_clear().env(VARIABLE, "1").envs(needed_to_start());
+    command.env_clear().env(VARIABLE, "1").envs(needed_to_start()).envs(own_variables(program));
     // Both sides keep their logs on the same disk, whichever folder each would choose.
     let beside = program.parent().filter(|_| in_memory(&std::env::temp_dir()).is_some());
     let on_disk = beside.and_then(|folder| Temporary::folder_in(folder).ok());
@@ -163,6 +163,28 @@ pub fn needed_to_start() -> BTreeMap<OsString, OsString> {
         name.to_str().is_some_and(|name| NAMES.contains(&name) || name.starts_with(PROGRAMS))
     };
     std::env::vars_os().filter(|(name, _)| is_needed(name)).collect()
+}
+
+/// Returns the file that gives one copy of a program its own server or manifests, as a JSON object of variables.
+pub fn variables_beside(program: &Path) -> PathBuf {
+    program.with_extension("variables")
+}
+
+/// Gives a copy of a program the server and the manifests of its original.
+pub fn copy_files_beside(program: &Path, copy: &Path) -> std::io::Result<()> {
+    for beside in [variables_beside, named_manifests::file_beside] {
+        if beside(program).exists() {
+            std::fs::copy(beside(program), beside(copy))?;
+        }
+    }
+    Ok(())
+}
+
+fn own_variables(program: &Path) -> BTreeMap<String, String> {
+    let text = std::fs::read(variables_beside(program)).unwrap_or_default();
+    let mut variables: BTreeMap<String, String> = serde_json::from_slice(&text).unwrap_or_default();
+    variables.retain(|name, _| name.starts_with(PROGRAMS));
+    variables
 }
 
 /// Runs a command until it exits, an interrupt is requested, or `limit` has passed. Unlike `protocol_live::run_for_answer`,

@@ -67,6 +67,12 @@ pub fn all() -> Vec<NamedManifest> {
     text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
 }
 
+/// Returns the manifest of a protocol, whose name may end in a mode of reads, a variant or a place.
+pub fn of_protocol(protocol: &str) -> Option<NamedManifest> {
+    let name = protocol.split([':', '+', '@']).next()?;
+    all().into_iter().find(|one| one.name == name)
+}
+
 /// Returns the path of the file that replaces [`VARIABLE`] for one copy of this program.
 pub fn file_beside(program: &Path) -> PathBuf {
     program.with_extension("manifests")

@@ -10,6 +10,8 @@ use protocol_manifest::{Manifest, Slip};
 
 use crate::suite::Suite;
 
+pub use protocol_program::PYTHON_HOOK_VARIABLE;
+
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// Reads and validates a manifest without running anything. An error is one line without the file's name.

@@ -144,7 +144,7 @@ fn save(store: &Store, name: &str, reference: &str) -> Result<(), Failure> {
             )
         })
         .collect();
-    match store.save_with_programs(name, &with_programs) {
+    match store.save_with_programs(name, &with_programs, &[].into()) {
         Ok(saved) => print_saved(store, name, &saved),
         Err(SaveError::Store(error)) => return Err(error.into()),
         Err(error) => return Err(Failure::tool(error.to_string())),

@@ -196,9 +196,12 @@ impl Compare {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose what was measured: {error}");
         }
-        let GateOptions { policy, reproduce, .. } = self.judging.paired_options()?;
+        let GateOptions { policy, policy_path, reproduce, .. } = self.judging.paired_options()?;
         let policy = &policy;
         let protocols: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
+        let rows =
+            a.rows().chain(b.rows()).map(|one| (one.row.scenario.name.as_str(), one.row.protocol.as_str()));
+        policy.check_spelling_beside(&policy_path, &protocols, rows)?;
         let options = RerunOptions {
             profiler: &consensus_bench_profile::Profiles,
             store: &store,

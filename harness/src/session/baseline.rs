@@ -1,6 +1,9 @@
 //! A run's use of baselines: it saves its results with its program, and compares itself with an earlier program by
 //! running both.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::typed_command;
 use consensus_bench_compare::baseline::{
@@ -8,6 +11,7 @@ use consensus_bench_compare::baseline::{
     reason_unusable,
 };
 use consensus_bench_compare::benchmark::blocks::why_not_judged;
+use consensus_bench_compare::identity::started_files;
 use consensus_bench_compare::policy::workspace_policy;
 use consensus_bench_compare::verdict::{Fact, Finding, Objection, Omission, Report as Judged, VerdictEffect};
 use consensus_bench_data::escape::as_typed;
@@ -22,7 +26,7 @@ use consensus_bench_report::COMPARISON_PAGE;
 use consensus_bench_report::page::answer_page;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_store::{NamedRuns, Store, StoreError};
+use consensus_bench_store::{NamedRuns, StartedFiles, Store, StoreError};
 
 use super::{Report, Session, print_saved};
 
@@ -71,6 +75,13 @@ impl Session {
     /// with `--fail-on-regression` is refused. Under `cargo bench` the run continues and fails at the end, because
     /// cargo would otherwise skip its other targets.
     pub(super) fn check_against_baseline(&mut self, jobs: &[(String, Job)]) -> bool {
+        if let Err(failure) = self.check_rules(jobs) {
+            note!("error: {failure}");
+            self.exit_code = self.exit_code.max(failure.code);
+            self.baseline = None;
+            return false;
+        }
+
         let Some(baseline) = self.baseline.as_ref().filter(|_| !self.is_overview()) else { return true };
         let is_run = |row: &ScenarioResult| {
             jobs.iter().any(|(_, job)| job.scenario.name == row.scenario.name && job.name == row.protocol)
@@ -90,6 +101,17 @@ impl Session {
             note!("{name}: this row will get no verdict: {why}");
         }
         true
+    }
+
+    /// Refuses a policy whose rules name what neither the suite, the jobs nor the baseline have.
+    fn check_rules(&self, jobs: &[(String, Job)]) -> Result<(), Failure> {
+        let Some(baseline) = &self.baseline else { return Ok(()) };
+        let (policy, path) = workspace_policy(&self.store, None)?;
+
+        let protocols: Vec<&str> = self.descriptors.keys().map(String::as_str).collect();
+        let stored = baseline.rows().map(|one| (one.row.scenario.name.as_str(), one.row.protocol.as_str()));
+        let planned = jobs.iter().map(|(_, job)| (job.scenario.name.as_str(), job.name.as_str()));
+        Ok(policy.check_spelling_beside(&path, &protocols, stored.chain(planned))?)
     }
 
     pub(super) fn compare_and_save(&mut self) {
@@ -233,6 +255,16 @@ impl Session {
         }
     }
 
+    /// Returns the files that each protocol of the run has started outside this program.
+    fn started_files(&self, program: &Path) -> BTreeMap<String, StartedFiles> {
+        let completed = self.run.results.iter().filter(|row| row.outcome == RowOutcome::Completed);
+        let by_protocol: BTreeMap<&String, &ScenarioResult> =
+            completed.map(|row| (&row.protocol, row)).collect();
+        let of_row =
+            |row: &ScenarioResult| Some((row.protocol.clone(), started_files(&self.suite, program, row)?));
+        by_protocol.into_values().filter_map(of_row).collect()
+    }
+
     /// Saves the run with its program. A run that failed may start a baseline, but replaces none, because a retry would
     /// then be compared with the failure.
     fn save(&mut self, name: &str) {
@@ -253,8 +285,9 @@ impl Session {
         }
         let saved =
             std::env::current_exe().map_err(|error| format!("this program: {error}")).and_then(|program| {
+                let started = self.started_files(&program);
                 self.store
-                    .save_with_programs(name, &[(&self.run, Some(program))])
+                    .save_with_programs(name, &[(&self.run, Some(program))], &started)
                     .map_err(|error| error.to_string())
             });
         match (saved, self.options.report) {

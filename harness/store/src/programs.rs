@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::baselines::file_name;
+use super::pins::Pin;
 use super::strip::{Stripped, Symbols};
 use super::{BaselineEntry, BaselineLocation, Store};
 use consensus_bench_data::files::{Document, FileError, digest_of_file, write_atomically};
@@ -55,7 +56,7 @@ pub(super) struct ProgramCopy {
 impl ProgramCopy {
     /// Keeps the file for good if `record` refers to it.
     pub(super) fn keep_for(self, record: &ProgramRecord) -> std::io::Result<()> {
-        let is_needed = record.rows.values().any(|digest| *digest == self.program.digest);
+        let is_needed = record.digests_in_use().any(|digest| *digest == self.program.digest);
         self.new_file.filter(|_| is_needed).map_or(Ok(()), Temporary::keep)
     }
 }
@@ -67,11 +68,19 @@ pub(super) struct ProgramRecord {
     pub(super) programs: Vec<KeptProgram>,
     /// The digest of each row's program, by the name of the row's file.
     rows: BTreeMap<String, String>,
+    /// The server or the manifest of each row that has one. Their archives are among the programs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) pins: BTreeMap<String, Pin>,
 }
 
 impl Default for ProgramRecord {
     fn default() -> Self {
-        ProgramRecord { schema_version: RECORD_DOCUMENT.version, programs: Vec::new(), rows: BTreeMap::new() }
+        ProgramRecord {
+            schema_version: RECORD_DOCUMENT.version,
+            programs: Vec::new(),
+            rows: BTreeMap::new(),
+            pins: BTreeMap::new(),
+        }
     }
 }
 
@@ -114,12 +123,42 @@ pub enum ProgramError {
         "there is no record of the program that measured it; `run --save-baseline NAME` keeps a copy of the program"
     )]
     NoNote,
+    /// The row has no record of its server or its manifest.
+    #[error(
+        "its server or manifest was not kept, so both sides would run the present one; `run --save-baseline NAME` \
+        keeps it, if it runs on this machine"
+    )]
+    NotPinned,
+    /// A file that the row has run was not kept, and has changed or is gone.
+    #[error("{} has changed or is gone since it was saved; restore it, or install it into the manifest's folder, which \
+        a baseline keeps", path.display())]
+    OutsideChanged { path: PathBuf },
+    /// A manifest's folder exceeds what a baseline keeps.
+    #[error("{} has over 10,000 files or 500 MB; give the manifest a folder of its own", path.display())]
+    FolderTooLarge { path: PathBuf },
+    /// The kept server or manifest starts another version than the row has measured.
+    #[error(
+        "it measured {then}, but what was kept of it now runs {now}; install {then} again, or save the baseline again"
+    )]
+    OtherVersion { then: String, now: String },
+    /// An assistant has asked for the comparison.
+    #[error("an assistant can't run a manifest's commands: use the command line")]
+    ManifestForbidden,
 }
 
 impl ProgramError {
     /// Returns whether a program was stored but can't be used, as opposed to never having been stored.
     pub fn is_of_a_kept_program(&self) -> bool {
-        matches!(self, ProgramError::Gone { .. } | ProgramError::Changed { .. } | ProgramError::Record(_))
+        use ProgramError::{Changed, Gone, NoAnswer, OtherVersion, OutsideChanged, Record};
+        matches!(
+            self,
+            Gone { .. }
+                | Changed { .. }
+                | Record(_)
+                | OutsideChanged { .. }
+                | OtherVersion { .. }
+                | NoAnswer(_)
+        )
     }
 }
 
@@ -153,7 +192,8 @@ impl Store {
 
     fn copy_program(&self, run: &RunResults, program: &Path) -> Result<ProgramCopy, ProgramError> {
         let age = age_limit(consensus_bench_process::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
-        let copy = self.add_program(program, run.manifest.commit.clone())?;
+        let copy =
+            self.add_file(run.manifest.commit.clone(), |path| copy_program_file(program, path, |_| None))?;
         // Run the stored copy, so that a program that can't answer is noticed now.
         query_protocols(&self.program_path(&copy.program.digest))?;
         if let Some(age) = age {
@@ -186,7 +226,7 @@ impl Store {
         })?;
         let mut in_use = BTreeSet::new();
         for baseline in listed.iter().filter(|baseline| baseline.place == BaselineLocation::Local) {
-            in_use.extend(ProgramRecord::read(&baseline.path)?.rows.into_values());
+            in_use.extend(ProgramRecord::read(&baseline.path)?.digests_in_use().cloned());
         }
         Ok(in_use)
     }
@@ -221,15 +261,19 @@ impl Store {
         remove(&path, Proof::Known).map_err(|source| ProgramError::Io { path, source })
     }
 
-    /// Stores a program atomically, in place of a copy that is damaged.
-    fn add_program(&self, program: &Path, commit: Option<String>) -> Result<ProgramCopy, ProgramError> {
+    /// Stores a program or an archive atomically, in place of a copy that is damaged. `write` makes it and returns its size.
+    pub(super) fn add_file(
+        &self,
+        commit: Option<String>,
+        write: impl FnOnce(&Path) -> Result<u64, ProgramError>,
+    ) -> Result<ProgramCopy, ProgramError> {
         let folder = self.programs_folder();
         let io = |source| ProgramError::Io { path: folder.clone(), source };
         fs::create_dir_all(&folder).map_err(io)?;
         // The copy of a killed command must not pass for one that stays.
         remove_leftovers(&folder);
         let aside = Temporary::name_in(&folder).map_err(io)?;
-        let size_bytes = copy_program_file(program, aside.path(), |_| None)?;
+        let size_bytes = write(aside.path())?;
         let digest = digest_of_file(aside.path()).map_err(io)?;
         let path = self.program_path(&digest);
         let new_file = if path.exists() { None } else { Some(Temporary::at(&path).map_err(io)?) };
@@ -247,7 +291,7 @@ impl Store {
         self.home.join(PROGRAMS_FOLDER)
     }
 
-    fn program_path(&self, digest: &str) -> PathBuf {
+    pub(super) fn program_path(&self, digest: &str) -> PathBuf {
         // The record may have been edited, so the digest must not be able to point outside the folder.
         let name = Path::new(digest).file_name().unwrap_or(OsStr::new("none"));
         self.programs_folder().join(name).with_extension(std::env::consts::EXE_EXTENSION)
@@ -268,21 +312,37 @@ impl ProgramRecord {
         file.file_name().and_then(OsStr::to_str).is_some_and(|name| self.rows.contains_key(name))
     }
 
-    /// Sets the program of the rows with these file names, and returns the programs that no row refers to any more.
-    pub(super) fn assign(&mut self, rows: Vec<String>, program: Option<&KeptProgram>) -> Vec<KeptProgram> {
-        for row in rows {
-            self.rows.remove(&row);
-            self.rows.extend(program.map(|kept| (row, kept.digest.clone())));
+    fn digests_in_use(&self) -> impl Iterator<Item = &String> {
+        self.rows.values().chain(self.pins.values().map(|pin| &pin.archive))
+    }
+
+    /// Sets the program and the pin of the row with this file name.
+    pub(super) fn assign(
+        &mut self,
+        row: String,
+        program: Option<&KeptProgram>,
+        pin: Option<(&Pin, &KeptProgram)>,
+    ) {
+        self.rows.remove(&row);
+        self.pins.remove(&row);
+        self.rows.extend(program.map(|kept| (row.clone(), kept.digest.clone())));
+        self.pins.extend(pin.map(|(pin, _)| (row, pin.clone())));
+
+        for kept in program.into_iter().chain(pin.map(|(_, archive)| archive)) {
+            self.programs.retain(|known| known.digest != kept.digest);
+            self.programs.push(kept.clone());
         }
-        self.programs.retain(|known| program.is_none_or(|kept| known.digest != kept.digest));
-        self.programs.extend(program.cloned());
-        let in_use: BTreeSet<&String> = self.rows.values().collect();
+    }
+
+    /// Removes and returns the programs that no row refers to any more.
+    pub(super) fn take_unused(&mut self) -> Vec<KeptProgram> {
+        let in_use: BTreeSet<String> = self.digests_in_use().cloned().collect();
         self.programs.extract_if(.., |known| !in_use.contains(&known.digest)).collect()
     }
 
     pub(super) fn write(&self, folder: &Path) -> Result<(), FileError> {
         let path = folder.join(RECORD_FILE);
-        if self.rows.is_empty() && !path.exists() {
+        if self.programs.is_empty() && !path.exists() {
             return Ok(());
         }
         let bytes = serde_json::to_vec_pretty(self)
@@ -293,7 +353,7 @@ impl ProgramRecord {
 
 /// Checks a stored program against its digest. Many rows share a program, so it is read again only after it has
 /// changed.
-fn verify_digest(path: &Path, digest: &str) -> Result<(), ProgramError> {
+pub(super) fn verify_digest(path: &Path, digest: &str) -> Result<(), ProgramError> {
     static CHECKED: Mutex<BTreeMap<PathBuf, SystemTime>> = Mutex::new(BTreeMap::new());
     let mut checked = CHECKED.lock().unwrap_or_else(PoisonError::into_inner);
     let modified = || path.metadata().and_then(|there| there.modified()).ok();

@@ -1,7 +1,7 @@
 //! Saves runs in a local baseline. The new baseline is put together beside the old one and then takes its place in one
 //! step, so no reader and no crash can meet the rows of one program with the record of another.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,10 +9,13 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use super::baselines::{file_name, write_row};
+use super::pins::{Pin, StartedFiles};
 use super::programs::{ProgramCopy, ProgramRecord};
 use super::{ProgramError, Store, StoreError, check_name, folder_error};
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{RunResults, ScenarioResult, reason_not_to_compare};
 use consensus_bench_owned::Temporary;
+use consensus_bench_process::output::note;
 
 /// The file that a process locks while it changes baselines or their programs.
 const LOCK_FILE: &str = ".lock";
@@ -52,14 +55,16 @@ impl Store {
     pub fn save_baseline(&self, name: &str, run: &RunResults) -> Result<SaveReport, StoreError> {
         check_name(name)?;
         let _lock = self.lock_baselines()?;
-        self.replace_rows(name, vec![(run, None)])
+        self.replace_rows(name, vec![(run, None)], BTreeMap::new())
     }
 
-    /// Saves runs like [`Store::save_baseline`], each with the program that measured it, if that is known.
+    /// Saves runs like [`Store::save_baseline`], each with the program that measured it, if that is known. `started`
+    /// has the files of the protocols that run outside that program.
     pub fn save_with_programs(
         &self,
         name: &str,
         runs: &[(&RunResults, Option<PathBuf>)],
+        started: &BTreeMap<String, StartedFiles>,
     ) -> Result<SaveReport, SaveError> {
         check_name(name)?;
         let _lock = self.lock_baselines()?;
@@ -70,7 +75,21 @@ impl Store {
                 program.as_ref().map(|program| self.keep_copy(run, program)).transpose()?.flatten(),
             ));
         }
-        Ok(self.replace_rows(name, kept)?)
+
+        let mut pins = BTreeMap::new();
+        for (protocol, files) in started {
+            match self.pin(files) {
+                // Its stored counts can be compared even so.
+                Err(error @ ProgramError::FolderTooLarge { .. }) => {
+                    note!(
+                        "{}",
+                        printable(&format!("the timings of {protocol} will get no verdict: {error}"))
+                    );
+                }
+                pin => _ = pins.insert(protocol.as_str(), pin?),
+            }
+        }
+        Ok(self.replace_rows(name, kept, pins)?)
     }
 
     /// Waits until no other process changes baselines. That one might remove a program to which this one is about to refer.
@@ -88,6 +107,7 @@ impl Store {
         &self,
         name: &str,
         runs: Vec<(&RunResults, Option<ProgramCopy>)>,
+        pins: BTreeMap<&str, (Pin, ProgramCopy)>,
     ) -> Result<SaveReport, StoreError> {
         let folder = self.local_baselines().join(name);
         let failed = |source| folder_error("write", &folder, source);
@@ -98,9 +118,7 @@ impl Store {
         let mut report = SaveReport::default();
         let mut record = ProgramRecord::read(&new).unwrap_or_default();
         let mut known = BTreeSet::new();
-        let mut unused = Vec::new();
         for (run, copy) in &runs {
-            let mut names = Vec::new();
             for row in &run.results {
                 let name = file_name(row);
                 // The second row would overwrite the first.
@@ -113,15 +131,19 @@ impl Store {
                     None => {
                         write_row(&new.join(&name), &single_result_run(run, row))?;
                         report.saved.push(folder.join(&name));
-                        names.push(name);
+                        let pin =
+                            pins.get(row.protocol.as_str()).map(|(pin, archive)| (pin, &archive.program));
+                        record.assign(name, copy.as_ref().map(|copy| &copy.program), pin);
                     }
                 }
             }
-            unused.extend(record.assign(names, copy.as_ref().map(|copy| &copy.program)));
         }
+
+        let unused = record.take_unused();
         if !report.saved.is_empty() {
             record.write(&new)?;
-            for copy in runs.into_iter().filter_map(|(_, copy)| copy) {
+            let archives = pins.into_values().map(|(_, archive)| archive);
+            for copy in runs.into_iter().filter_map(|(_, copy)| copy).chain(archives) {
                 copy.keep_for(&record).map_err(failed)?;
             }
             exchange(&new, &folder).map_err(failed)?;

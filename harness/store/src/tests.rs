@@ -119,7 +119,7 @@ fn a_save_that_fails_halfway_leaves_the_baseline_as_it_was() {
     store.save_baseline("main", &files::sample_run()).unwrap();
     let before = store.load_baseline("main").unwrap();
     let mut second = RunResults { run_id: "20261122T000000.000Z-again".into(), ..files::sample_run() };
-    assert!(store.save_with_programs("main", &[(&second, Some("nowhere".into()))]).is_err());
+    assert!(store.save_with_programs("main", &[(&second, Some("nowhere".into()))], &[].into()).is_err());
     // JSON can't hold this value, so the second row can't be written.
     second.results[1].metrics[0].value = f64::NAN;
     assert!(store.save_baseline("main", &second).is_err());

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use consensus_bench_compare::findings::Findings;
-use consensus_bench_compare::policy::Policy;
 use consensus_bench_compare::rows::compare_rows;
 use consensus_bench_compare::verdict::{
     Change, Fact, Finding, FindingVerdict, Report, Scope, Shift, VerdictEffect,
@@ -155,7 +154,7 @@ fn report_with_regression() -> Report {
         .explanation
         .causes
         .push("+262 ns per commit in checksum".into());
-    found.report(Scope::Stored, ["before".into(), "this run".into()], &Policy::shipped().unwrap())
+    found.report(Scope::Stored, ["before".into(), "this run".into()])
 }
 
 #[test]

@@ -148,6 +148,13 @@ impl Server {
         Server { remote_hosts: Some((agent, hosts)), ..self.clone() }
     }
 
+    /// Returns the product's name and its program, unless the cluster is externally managed.
+    #[doc(hidden)]
+    pub fn program(&self) -> Option<(&'static str, &Path)> {
+        let Origin::Program(installed) = &self.origin else { return None };
+        Some((self.product.name, &installed.program))
+    }
+
     /// Returns whether the cluster is externally managed.
     pub fn runs_already(&self) -> bool {
         matches!(self.origin, Origin::Running(_))

@@ -44,6 +44,14 @@ impl Located {
         check_script(&words[0], &file)
     }
 
+    /// Returns the files that `command` names: its program, and the arguments that are files.
+    #[doc(hidden)]
+    pub fn named_files(&self) -> Vec<PathBuf> {
+        let Some(words) = self.manifest.command() else { return Vec::new() };
+        let arguments = words[1..].iter().map(|word| self.folder.join(word)).filter(|path| path.is_file());
+        self.find_program(words).into_iter().chain(arguments).collect()
+    }
+
     /// Returns the file of a command's program.
     fn find_program(&self, words: &[String]) -> Option<PathBuf> {
         which::which(self.invocation(words).program).ok()

@@ -27,6 +27,9 @@ const EXIT_TIMEOUT_MS: u32 = 2_000;
 const SIGKILL: i32 = 9;
 const PIPE_BYTES: usize = 64 << 10;
 
+/// The environment variable with a folder that must stay first on Python's path, even if a command sets that path itself.
+pub const PYTHON_HOOK_VARIABLE: &str = "CONSENSUS_BENCH_PYTHON_HOOK";
+
 /// The command line and working folder of a program.
 #[derive(Clone, Debug)]
 pub struct Invocation {
@@ -41,9 +44,13 @@ pub struct Invocation {
 impl Invocation {
     /// Returns the command that starts the program.
     pub fn command(&self) -> Command {
+        let hook = std::env::var(PYTHON_HOOK_VARIABLE).map(|folder| folder + ":").unwrap_or_default();
+        let arguments =
+            self.arguments.iter().map(|word| word.replace("PYTHONPATH=", &format!("PYTHONPATH={hook}")));
+
         let mut command = Command::new(&self.program);
         // Otherwise Python's last output would remain in its buffer when it aborts.
-        command.args(&self.arguments).current_dir(&self.folder).env("PYTHONUNBUFFERED", "1");
+        command.args(arguments).current_dir(&self.folder).env("PYTHONUNBUFFERED", "1");
         command
     }
 }

@@ -18,7 +18,7 @@ mod room;
 pub mod templates;
 
 pub use answer::check_answer;
-pub use child::Invocation;
+pub use child::{Invocation, PYTHON_HOOK_VARIABLE};
 #[doc(hidden)]
 pub use edition::Edition;
 pub use protocol::{Abilities, Description, Program};

@@ -34,7 +34,9 @@ fn findings(workload: &str, edits: [fn(&mut ClusterSpec); 2]) -> Vec<Finding> {
     let sides = suites.each_ref().map(|suite| CountedSide::Here(&suite.all()[0]));
     let surveyed = survey(sides, &[Workload::Path(CodePath::named(workload).unwrap())]).unwrap();
     assert!(surveyed[0].costs().is_some() && !surveyed[0].is_equal(), "{surveyed:?}");
-    judge_workload_counts("raft-rs", sides, &surveyed, &Policy::shipped().unwrap()).without_passed().findings
+    let mut found = judge_workload_counts("raft-rs", sides, &surveyed, &Policy::shipped().unwrap()).findings;
+    found.retain(|one| one.verdict() != FindingVerdict::Passed);
+    found
 }
 
 fn other_draws(spec: &mut ClusterSpec) {

@@ -44,8 +44,7 @@ impl Outcome {
         let mut ran = BTreeMap::<String, RanRow>::new();
         let places: BTreeMap<String, usize> =
             stored.rows.iter().enumerate().map(|(place, row)| (row.name.clone(), place)).collect();
-        let busy = self.report.busy.iter().map(|finding| (Tier::Paired, finding));
-        for (tier, finding) in self.report.findings_by_tier().chain(busy) {
+        for (tier, finding) in self.report.findings_by_tier() {
             let row = &finding.row;
             let own_name = || format!("{} {}", row.benchmark(), row.without_benchmark());
             let name = self.stored_names.get(row).cloned().unwrap_or_else(own_name);

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::identity::{is_external, note_on_versions};
 use crate::rows::{common_rows, describe_changes};
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_store::NamedRuns;
@@ -68,6 +69,13 @@ pub fn note_on_changes(changes: &[String]) -> Option<String> {
 pub(crate) fn notes(sides: [&NamedRuns; 2]) -> Vec<String> {
     let origins = sides.map(|side| side.runs.iter().map(origin_of).collect::<Vec<_>>());
     let mut notes = Vec::from_iter(note_on_rows(sides));
+    let implementations: BTreeSet<String> = common_rows(sides[0], sides[1])
+        .into_iter()
+        .filter(|(_, base, head)| is_external(head.row) || base.row.implementation != head.row.implementation)
+        .map(|(_, base, head)| note_on_versions([&base.row.implementation, &head.row.implementation]))
+        .collect();
+    notes.extend(implementations);
+
     let mut differences = Vec::new();
     for (index, (what, _)) in origins[0].first().into_iter().flatten().enumerate() {
         let values = origins.each_ref().map(|side| {

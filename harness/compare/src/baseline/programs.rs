@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use crate::request::ChildRequest;
 use crate::sides::ComparisonError;
 use crate::verdict::Omission;
+use consensus_bench_data::results::RowOfRun;
 use consensus_bench_owned::{Proof, Temporary, remove};
+use consensus_bench_process::child::{ChildError, QUICK, ask, copy_files_beside, variables_beside};
 use consensus_bench_store::{ProgramError, Store, are_stripped_identical, write_with_symbols};
 
 /// The prepared programs. Their folder is removed on drop.
@@ -16,12 +19,23 @@ pub(crate) struct PreparedPrograms<'a> {
     folder: Option<Temporary>,
     ready: BTreeMap<PathBuf, PathBuf>,
     same: BTreeMap<[PathBuf; 2], bool>,
+    /// The links that start a row's own server or manifest, by the baseline, the run and the protocol.
+    pinned: BTreeMap<[String; 3], PathBuf>,
+    /// The number of names that were given out in the folder.
+    named: usize,
 }
 
 impl<'a> PreparedPrograms<'a> {
     /// Creates an empty set. Copies go into the store's home, where they can share disk blocks with their originals.
     pub(crate) fn new(store: &'a Store) -> Self {
-        PreparedPrograms { store, folder: None, ready: BTreeMap::new(), same: BTreeMap::new() }
+        PreparedPrograms {
+            store,
+            folder: None,
+            ready: BTreeMap::new(),
+            same: BTreeMap::new(),
+            pinned: BTreeMap::new(),
+            named: 0,
+        }
     }
 
     /// Prepares a program, and returns the path to run.
@@ -32,8 +46,45 @@ impl<'a> PreparedPrograms<'a> {
         let path = self.next_path()?;
         // A partial copy would leave no room for the report.
         write_with_symbols(program, &path).inspect_err(|_| _ = remove(&path, Proof::Known))?;
+        copy_files_beside(program, &path)
+            .map_err(|source| ProgramError::Io { path: path.clone(), source })?;
         self.ready.insert(program.into(), path.clone());
         Ok(path)
+    }
+
+    /// Returns a link to a stored row's program, which starts the server or the manifest that the row has measured.
+    pub(super) fn pinned(
+        &mut self,
+        program: &Path,
+        baseline: &str,
+        RowOfRun { run, row }: RowOfRun<'_>,
+    ) -> Result<PathBuf, ProgramError> {
+        let key = [baseline, &run.run_id, &row.protocol].map(String::from);
+        if let Some(link) = self.pinned.get(&key) {
+            return Ok(link.clone());
+        }
+
+        let link = self.next_path()?;
+        let variables =
+            BTreeMap::from([self.store.restore_started(baseline, row, &link.with_extension("files"))?]);
+        let make_link = || {
+            std::os::unix::fs::symlink(std::path::absolute(program)?, &link)?;
+            std::fs::write(variables_beside(&link), serde_json::to_vec(&variables)?)
+        };
+        make_link().map_err(|source| ProgramError::Io { path: link.clone(), source })?;
+
+        // What was kept may only be a script, which starts whatever is installed.
+        let request = ChildRequest::Implementation { protocol: row.protocol.clone() };
+        let now = match ask::<String>(&link, &request, QUICK) {
+            Err(ChildError::NotUnderstood { reason, .. }) => format!("nothing ({reason})"),
+            answer => answer?,
+        };
+        if now != row.implementation {
+            return Err(ProgramError::OtherVersion { then: row.implementation.clone(), now });
+        }
+
+        self.pinned.insert(key, link.clone());
+        Ok(link)
     }
 
     /// Returns a copy of a program with its debug sections. The original may be removed or replaced before a profile needs it.
@@ -64,7 +115,8 @@ impl<'a> PreparedPrograms<'a> {
             folder
                 .map_err(|error| ProgramError::NoStage { reason: format!("{}: {error}", home.display()) })?,
         );
-        let name = format!("{:03}", self.ready.len());
+        let name = format!("{:03}", self.named);
+        self.named += 1;
         Ok(folder.path().join(name).with_extension(std::env::consts::EXE_EXTENSION))
     }
 }

@@ -4,36 +4,33 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::benchmark::blocks::why_not_judged;
-use crate::benchmark::{Benchmark, is_standard, without_read_mode};
+use crate::benchmark::{Benchmark, CountedRows, is_standard, without_read_mode};
 use crate::edits::KnownChange;
 use crate::findings::Findings;
+use crate::identity::is_external;
 use crate::pairing::{Host, Pairing};
 use crate::rows::{Comparison, common_rows, describe_changes, name_of};
 use crate::sides::{BASE, HEAD, SideSetup};
 use crate::verdict::{Fact, Omission, RowName, Tier};
 use consensus_bench_data::exact_values::{exact_metrics, row_of};
-use consensus_bench_data::results::{Features, RowOfRun, RunResults, ScenarioResult};
+use consensus_bench_data::results::{Features, RowOfRun, RunResults, ScenarioResult, System};
 use consensus_bench_data::scenario::{Scenario, Work};
 use consensus_bench_data::summary::{OUTAGE, is_durable};
-use consensus_bench_run::place::are_servers;
+use consensus_bench_process::child::own_program;
 use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::workloads::Workload;
 use consensus_bench_store::{ProgramError, features_of};
 use protocol_core::Family;
 
-use super::counts::pair_stored;
 use super::options::{RerunOptions, Wanted};
 use super::origins::are_built_alike;
 use super::programs::{PreparedPrograms, omission_of};
-use super::sides::{RecordedSide, current_program};
+use super::sides::{RecordedSide, current_program, have_other_harnesses};
 use super::unbuilt::SourceChange;
 
 /// The benchmark of a finding on all benchmarks of a protocol.
 const ALL_BENCHMARKS: &str = "all";
 const NO_BUDGET_REASON: &str = "with `--budget 0s` the programs are not run again";
-/// Both sides would run the current build of a replica program.
-const PIPED_REASON: &str =
-    "baselines do not store replica programs; use `gate --base`, or compare two manifests";
 
 /// The pairings so far, and what could not be paired.
 pub(crate) struct Subjects<'a> {
@@ -93,8 +90,7 @@ impl<'a> Subjects<'a> {
         }
         for of_head in head.recorded.rows().filter(|one| is_standard(&one.row.scenario)) {
             let place = comparison.only_in_b.iter().position(|name| *name == name_of(of_head.row));
-            let of_base =
-                base.row_for(self.options.store, &of_head.row.protocol).filter(|_| !of_head.row.is_piped());
+            let of_base = base.row_for(self.options.store, &of_head.row.protocol);
             rows.extend(
                 place
                     .zip(of_base)
@@ -119,11 +115,7 @@ impl<'a> Subjects<'a> {
             let is_headline = matches!(scenario.work, Work::FixedWork(_))
                 && !is_standard(scenario)
                 && !is_durable(of_head.row);
-            if !(is_headline
-                && of_head.row.variant.is_empty()
-                && !of_head.row.is_piped()
-                && protocols.insert(protocol))
-            {
+            if !(is_headline && of_head.row.variant.is_empty() && protocols.insert(protocol)) {
                 continue;
             }
             match self.pair_rows([*of_base, *of_head]) {
@@ -173,7 +165,7 @@ impl<'a> Subjects<'a> {
         let row = rows[HEAD].row;
         let scenario = if is_standard(&row.scenario) { &row.scenario } else { &rows[BASE].row.scenario };
         let is_timed = !scenario.work.is_virtual();
-        let benchmark = match why_not_judged(scenario).or(row.is_piped().then_some(PIPED_REASON)) {
+        let benchmark = match why_not_judged(scenario) {
             Some(reason) if is_timed => return self.add_unmeasurable(&row_of(row), reason),
             Some(_) => return,
             None if is_standard(scenario) => Benchmark::of(scenario.clone()),
@@ -234,14 +226,11 @@ impl<'a> Subjects<'a> {
         let Some(of_base) = base.row_for(store, &protocol) else {
             return self.add_unusable(&all, &lacking(base));
         };
-        if of_base.row.is_piped() {
-            return self.add_unmeasurable(&all, PIPED_REASON);
-        }
         let of_head = match (head.reference, head.row_for(store, &protocol)) {
             (None, _) => {
                 current_program().map(|program| SideSetup { program, protocol: protocol.clone(), settings })
             }
-            (_, Some(row)) => head.setup_of(store, row),
+            (_, Some(row)) => self.setup_of(HEAD, row),
             (_, None) => return self.add_unusable(&all, &lacking(head)),
         };
         let mut pairing = match (self.pair(of_base, of_head), benchmarks) {
@@ -265,7 +254,7 @@ impl<'a> Subjects<'a> {
                 pairing.benchmarks.push(benchmark);
                 continue;
             }
-            let of_head = own[HEAD].map_or_else(|| Ok(usual_head.clone()), |row| head.setup_of(store, row));
+            let of_head = own[HEAD].map_or_else(|| Ok(usual_head.clone()), |row| self.setup_of(HEAD, row));
             match self.pair(own[BASE].unwrap_or(of_base), of_head) {
                 Ok(apart) => self.pairings.push(Pairing { benchmarks: vec![benchmark], ..apart }),
                 Err(error) => self.add_lost(&format!("{}/{protocol}", benchmark.name()), error),
@@ -282,15 +271,28 @@ impl<'a> Subjects<'a> {
     /// Adds the stored counts of a row in virtual time, which get a verdict even if no program was kept.
     pub(crate) fn add_stored_counts(&mut self, rows: [RowOfRun<'_>; 2]) {
         let store = self.options.store;
-        let pairing = pair_stored(self.sides, rows, store);
         let differ = exact_metrics(rows[BASE].row) != exact_metrics(rows[HEAD].row);
-        // Without the program that was kept, fresh seeds can't confirm a difference.
-        if let Some(Err(error)) = differ.then(|| self.sides[BASE].setup_of(store, rows[BASE]))
-            && !is_never_kept(&error)
-        {
-            self.add_lost(&row_of(rows[HEAD].row), LostProgram { side: "base", error });
+
+        let mut programs = [None, None];
+        for side in [BASE, HEAD].into_iter().filter(|_| differ) {
+            match self.sides[side].reference.map(|_| self.setup_of(side, rows[side])) {
+                None => programs[side] = own_program(),
+                Some(Ok(setup)) => programs[side] = Some(setup.program),
+                // Without the program that was kept, fresh seeds can't confirm a difference.
+                Some(Err(error)) if side == BASE && !is_never_kept(&error) => {
+                    self.add_lost(&row_of(rows[HEAD].row), LostProgram { side: "base", error });
+                }
+                Some(Err(_)) => {}
+            }
         }
-        self.pairings.push(pairing);
+        // If neither program was kept, this one shows how far seeds move the head's counts.
+        if differ && programs == [None, None] {
+            programs[HEAD] = own_program();
+        }
+
+        let has_other_harness = have_other_harnesses(self.sides, rows, store);
+        let rows = rows.map(|one| one.row.clone());
+        self.pairings.push(Pairing::of_rows(CountedRows { rows, programs, has_other_harness }));
     }
 
     /// Returns the change of sources between the runs of two rows, if both are the same program even so. Without a row, the head
@@ -303,7 +305,7 @@ impl<'a> Subjects<'a> {
         let store = self.options.store;
         let of_head = of_head.filter(|_| self.sides[HEAD].reference.is_some());
         let change = SourceChange::between(of_base.run, of_head.map(|one| one.run))
-            .filter(|_| !of_base.row.is_piped())?;
+            .filter(|_| !is_external(of_base.row))?;
         let base = self.sides[BASE].setup_of(store, of_base).ok()?.program;
         let head = of_head
             .map_or_else(current_program, |row| Ok(self.sides[HEAD].setup_of(store, row)?.program))
@@ -355,7 +357,17 @@ impl<'a> Subjects<'a> {
     }
 
     fn pair_rows(&mut self, rows: [RowOfRun<'_>; 2]) -> Result<Pairing, LostProgram> {
-        self.pair(rows[BASE], self.sides[HEAD].setup_of(self.options.store, rows[HEAD]))
+        let head = self.setup_of(HEAD, rows[HEAD]);
+        self.pair(rows[BASE], head)
+    }
+
+    /// Returns the side that runs as a row did, with its own server or manifest.
+    fn setup_of(&mut self, side: usize, row: RowOfRun<'_>) -> Result<SideSetup, ProgramError> {
+        let mut setup = self.sides[side].setup_of(self.options.store, row)?;
+        if let Some(baseline) = self.sides[side].reference.filter(|_| is_external(row.row)) {
+            setup.program = self.programs.pinned(&setup.program, baseline, row)?;
+        }
+        Ok(setup)
     }
 
     /// Returns the pairing of a row's program with the head's, both ready to run.
@@ -365,7 +377,7 @@ impl<'a> Subjects<'a> {
         head: Result<SideSetup, ProgramError>,
     ) -> Result<Pairing, LostProgram> {
         let lost = |side| move |error| LostProgram { side, error };
-        let mut base = self.sides[BASE].setup_of(self.options.store, of_base).map_err(lost("base"))?;
+        let mut base = self.setup_of(BASE, of_base).map_err(lost("base"))?;
         let mut head = head.map_err(lost("head"))?;
         let mut debug_programs = [&base, &head].map(|side| side.program.clone());
         base.program = self.programs.prepare(&base.program).map_err(lost("base"))?;
@@ -373,14 +385,14 @@ impl<'a> Subjects<'a> {
         let known = (self.options.known)(&base.protocol);
         let read_modes = known.as_ref().map(read_modes).unwrap_or_default();
         let tunables = known.as_ref().map(|known| known.tunables).unwrap_or_default();
-        let host = match known {
-            Some(known) if are_servers(&known) => Host::Servers,
-            _ if of_base.row.scenario.placement.place.is_some() => Host::Processes,
-            _ => Host::Library,
+        let host = match of_base.row.system {
+            System::Server | System::RunningCluster => Host::Servers,
+            System::Library if of_base.row.scenario.placement.place.is_none() => Host::Library,
+            _ => Host::Processes,
         };
-        // A server is not part of the program, so it may differ even if the programs are the same.
+        // A server or a replica program may differ even if the programs that start them are the same.
         let may_be_same =
-            host != Host::Servers && self.options.planted.is_none() && base.settings == head.settings;
+            !is_external(of_base.row) && self.options.planted.is_none() && base.settings == head.settings;
         let is_same = may_be_same && self.programs.are_identical(&base.program, &head.program);
         for (program, side) in debug_programs.iter_mut().zip(["base", "head"]).filter(|_| !is_same) {
             *program = self.programs.with_debug_sections(program).map_err(lost(side))?;

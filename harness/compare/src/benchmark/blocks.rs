@@ -87,15 +87,19 @@ impl TimedScenario<'_> {
             return Ok(vec![crash]);
         }
         why_not_judged(self.scenario).map_or(Ok(()), Err)?;
-        Ok(match (ClosedLoop::of(self.scenario), &self.scenario.work) {
+
+        let mut all = match (ClosedLoop::of(self.scenario), &self.scenario.work) {
             (Some(closed), _) => self.of_closed_loop(closed),
             (_, Work::Throughput(_) | Work::FixedWork(_)) => self.of_throughput(),
-            (_, Work::Scalability(sweep)) => self.of_sizes(sweep),
+            (_, Work::Scalability(sweep)) => return Ok(self.of_sizes(sweep)),
             (_, Work::LongLife(span)) => {
-                vec![self.with(ComparisonLoad::Life(*span), &BlockQuantity::LIFE_QUANTITIES)]
+                return Ok(vec![self.with(ComparisonLoad::Life(*span), &BlockQuantity::LIFE_QUANTITIES)]);
             }
             _ => self.of_phases(),
-        })
+        };
+        // The first blocks have the scenario's own cluster and load.
+        all[0].quantities.push((BlockQuantity::SUCCESS, metric::SUCCESS_RATIO.to_string()));
+        Ok(all)
     }
 
     /// Returns blocks on the scenario's cluster. All clusters have one name, so that scenarios can share equal blocks.
@@ -163,10 +167,12 @@ impl TimedScenario<'_> {
         let of_size = |&replicas: &usize| Blocks {
             cluster: Scenario { replicas, ..self.scenario.cluster(COMMIT) },
             load,
-            quantities: vec![(
-                BlockQuantity::THROUGHPUT,
-                metric::BEST_PER_S.at(Part::Size(replicas)).to_string(),
-            )],
+            quantities: [
+                (BlockQuantity::THROUGHPUT, metric::BEST_PER_S),
+                (BlockQuantity::SUCCESS, metric::SUCCESS_RATIO),
+            ]
+            .map(|(quantity, key)| (quantity, key.at(Part::Size(replicas)).to_string()))
+            .into(),
         };
         sweep.replicas.iter().map(of_size).collect()
     }

@@ -18,7 +18,7 @@ fn code_after(step: impl Fn(&mut Findings, &Policy)) -> u8 {
     found.timings.judged = 1;
     step(&mut found, &policy);
     found.close(Omission::Error, &policy);
-    found.report(Scope::Stored, ["a".into(), "b".into()], &policy).decision().exit_code
+    found.report(Scope::Stored, ["a".into(), "b".into()]).decision().exit_code
 }
 
 #[test]

@@ -81,6 +81,8 @@ mod tests {
     #[test]
     fn kept_rules_are_not_numbered() {
         let policy = parse(&format!("keep_default_rules = true\n{RULE}protocol = 'b'"));
-        assert!(policy.check_protocols("p".as_ref(), &["a"]).unwrap_err().to_string().contains("rule 1:"));
+        assert!(
+            policy.check_spelling("p".as_ref(), &["a"], &[]).unwrap_err().to_string().contains("rule 1:")
+        );
     }
 }

@@ -4,8 +4,7 @@ use std::path::Path;
 
 use consensus_bench_data::metric::WORKLOAD_COUNTS;
 use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, Key, Quantity, TOTAL_CPU_NS, TOTAL_INSTRUCTIONS};
-use consensus_bench_data::text::{did_you_mean, offer};
-use consensus_bench_run::suite::LIST_COMMAND;
+use consensus_bench_data::text::did_you_mean;
 
 use super::{ExactPolicy, Policy, PolicyError, PolicyRule, matches_pattern};
 use crate::benchmark::blocks::TimedScenario;
@@ -29,18 +28,6 @@ impl Policy {
             let offer = rule.offer(known.clone());
             let reason = format!("tier {tier} has no metric `{metric}` for {scenario}/{protocol}{offer}");
             return Err(PolicyError::Rule { path: path.into(), number, reason });
-        }
-        Ok(())
-    }
-
-    /// Refuses rules for unknown protocols.
-    pub fn check_protocols(&self, path: &Path, names: &[&str]) -> Result<(), PolicyError> {
-        for (number, rule) in self.numbered_own_rules() {
-            if !names.iter().any(|name| matches_pattern(&rule.protocol, name)) {
-                let offer = offer(&rule.protocol, names.iter().copied(), LIST_COMMAND);
-                let reason = format!("no protocol is called `{}`; {offer}", rule.protocol);
-                return Err(PolicyError::Rule { path: path.into(), number, reason });
-            }
         }
         Ok(())
     }

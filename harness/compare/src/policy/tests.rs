@@ -98,12 +98,12 @@ fn rule_for_an_unknown_metric_is_refused() {
 #[test]
 fn rule_for_an_unknown_protocol_is_refused_in_every_tier() {
     let policy = parse("[[rule]]\nmetric = \"*\"\nprotocol = \"pbftt*\"\neffect = \"warn\"").unwrap();
-    let error = policy.check_protocols(Path::new("ci/policy.toml"), &["pbft", "raft-rs"]).unwrap_err();
+    let error = policy.check_spelling(Path::new("ci/policy.toml"), &["pbft", "raft-rs"], &[]).unwrap_err();
     assert_eq!(
         error.to_string(),
         "policy ci/policy.toml: rule 1: no protocol is called `pbftt*`; available: pbft, raft-rs; did you mean `pbft`?"
     );
-    policy.check_protocols(Path::new("ci/policy.toml"), &["pbftt-signed"]).unwrap();
+    policy.check_spelling(Path::new("ci/policy.toml"), &["pbftt-signed"], &[]).unwrap();
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn shipped_rules_may_name_unused_scenarios_and_protocols() {
     assert!(inherited.rules.iter().any(|rule| rule.scenario == "resources"));
     let known = [("high_load/mine", "response_ns_p99")];
     inherited.check_names(Path::new("p"), Tier::Targets, known.into_iter()).unwrap();
-    inherited.check_protocols(Path::new("p"), &["mine"]).unwrap();
+    inherited.check_spelling(Path::new("p"), &["mine"], &[]).unwrap();
 }
 
 #[test]

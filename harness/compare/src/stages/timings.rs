@@ -20,6 +20,10 @@ use crate::verdict::{Change, Fact, Finding, FindingVerdict, Omission, Tier, Verd
 /// The sequential flushes, which stand for the time that a cluster would wait for a real disk.
 const FLUSHES: BlockQuantity = BlockQuantity::of(FLUSHES_IN_SEQUENCE);
 
+/// The note on timings whose tolerances noise has widened.
+const WIDENED_NOTE: &str = "The sides did not have their cores to themselves, so the tolerances of rates and response times \
+    also allow what the base varies by.";
+
 /// Blocks that the engine compares.
 pub struct Timing {
     /// The blocks. Their name is their row.
@@ -56,7 +60,12 @@ impl Pairing {
                     base,
                     head,
                 };
-                if !spec.quantities.is_empty() {
+                // A policy that ignores all costs of a benchmark turns it off, unless it asks for its success.
+                let is_asked_for = |one: &BlockQuantity| {
+                    !one.is_share()
+                        || !options.policy.has_default_ruling(Tier::Paired, &row, one.metric.name())
+                };
+                if spec.quantities.iter().any(is_asked_for) {
                     timings.push(Timing { spec, blanks });
                 }
             }
@@ -142,8 +151,8 @@ fn ruled(
     options: &CompareOptions<'_>,
 ) -> Option<(BlockQuantity, Finding)> {
     let ruling = options.policy.timing_ruling(row, &quantity, metric);
-    let tolerance =
-        options.overrides.tolerance.map_or(ruling.tolerance, |given| given.max(quantity.tolerance));
+    let given = options.overrides.tolerance.filter(|_| !quantity.is_share());
+    let tolerance = given.map_or(ruling.tolerance, |given| given.max(quantity.tolerance));
     let change = Change {
         unit: quantity.unit.into(),
         better: quantity.better,
@@ -173,25 +182,24 @@ impl Timing {
                     "servers have a tolerance of at least {percent} %, whatever the policy says"
                 ));
             }
+            change.tolerance = result.widened.get(quantity.metric).copied().unwrap_or(quantity.tolerance);
+
             match result.metrics.get(quantity.metric) {
                 Some(judged) => {
                     (change.base, change.head) = result.medians.get(quantity.metric).copied().unzip();
                     change.verdict = judged.verdict;
                     change.shift = Some(judged.shift);
-                    change.tolerance = quantity.tolerance;
                     found.timings.findings.push(finding);
                 }
+                // The failure of the row, below, ends the checks of all its metrics.
                 None if result.failure.is_some() => {}
-                None if result.was_busy && quantity.needs_quiet => {
-                    change.verdict = FindingVerdict::Inconclusive;
-                    found.busy.push(finding);
-                }
-                None => found
-                    .timings
-                    .notes
-                    .push(format!("{} is not compared where a program does not report it", change.metric)),
+                None => add_unjudged(quantity, finding, result, found),
             }
         }
+        if result.widened.keys().any(|metric| metric.quantity().needs_quiet) {
+            found.timings.notes.push(WIDENED_NOTE.into());
+        }
+
         match &result.failure {
             Some(stalls @ ComparisonError::Stalls(_)) => {
                 found.timings.notes.push(format!("{row} is not timed: {stalls}"));
@@ -214,4 +222,26 @@ impl Timing {
         }
         found.timings.notes.extend(result.caveat.iter().map(|caveat| format!("{row}: {caveat}")));
     }
+}
+
+/// Ends the check of a quantity whose blocks have run without giving a verdict. It is excused only if the base has no value.
+fn add_unjudged(quantity: &BlockQuantity, mut finding: Finding, result: &PairedResult, found: &mut Findings) {
+    let Some(change) = finding.change_mut() else { return };
+    let (verdict, reason) = match result.reported.get(quantity.metric).copied().unwrap_or_default() {
+        [true, true] => (FindingVerdict::Inconclusive, "too few pairs of blocks have a value"),
+        [true, false] => (FindingVerdict::Missing, "the head's blocks have no value"),
+        // Without a failure, the head is as good as any base.
+        [false, _] if quantity.is_share() && result.head_answered_all => return,
+        [false, _] if quantity.is_share() => (
+            FindingVerdict::Inconclusive,
+            "requests of the head fail, and the base does not report its success",
+        ),
+        [false, _] => {
+            let note = format!("{} is not compared where the base does not report it", change.metric);
+            return found.timings.notes.push(note);
+        }
+    };
+
+    change.verdict = verdict;
+    found.timings.findings.push(finding.because(reason));
 }

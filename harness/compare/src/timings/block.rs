@@ -45,6 +45,9 @@ pub struct Block {
     /// The fraction of the block's time in which a runnable thread waited for a core, or `None` if the system does not
     /// report it.
     pub run_delay: Option<f64>,
+    /// The share of the requests that were answered, or `None` if the program does not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub success_ratio: Option<f64>,
 }
 
 impl Block {
@@ -54,6 +57,7 @@ impl Block {
             (metric::CPU_NS_PER_COMMIT, self.cpu_ns_per_commit),
             (metric::THROUGHPUT_PER_S, Some(self.throughput_per_s)),
             (metric::RESPONSE_NS_P50, Some(self.response_ns_p50)),
+            (metric::SUCCESS_RATIO, self.success_ratio),
         ];
         values.into_iter().find(|(key, _)| key.name() == name)?.1
     }
@@ -110,6 +114,7 @@ pub(crate) fn measure_closed_block(
         throughput_per_s,
         response_ns_p50: single.requests.response.quantile(0.5),
         run_delay: parts.run_delay_share(),
+        success_ratio: Some(parts.block.requests.counts.success()),
     })
 }
 
@@ -140,5 +145,6 @@ pub(crate) fn measure_saturated_block(
         throughput_per_s: 1e9 / own_ns.max(1.0),
         response_ns_p50: 0.0,
         run_delay: Some(0.0),
+        success_ratio: Some(block.requests.counts.success()),
     })
 }

@@ -6,19 +6,21 @@
 //!
 //! A value is worse if it exceeds its tolerance, and is significant after Holm's correction over the
 //! suspects. It has passed if its whole interval is below the tolerance, and is inconclusive otherwise.
+//!
+//! Noise excuses no quantity. It widens a tolerance by as much as the base differs from itself between rounds.
 
 use std::collections::BTreeMap;
 
 use consensus_bench_data::metric::Key;
 use consensus_bench_run::life::{Life, Pause};
-use consensus_bench_stats::median;
+use consensus_bench_stats::{Mean, median};
 
 use super::plan::{BRIEF_PAIRS, SIDES, SamplingPlan, Start};
 use super::quantity::BlockQuantity;
 use super::row_block::Readings;
-use super::verdicts::{BenchmarkPairs, has_low_run_delay, judge_all};
+use super::verdicts::{BenchmarkPairs, has_low_run_delay, judge_all, widened_tolerance};
 use crate::shift::{
-    DecidingStage, FindingVerdict, Judgement, MIN_PAIRS, Rules, Shift, shift_of, suggests_change, worsening,
+    DecidingStage, FindingVerdict, Judgement, MIN_PAIRS, Rules, Shift, suggests_change, worsening,
 };
 use crate::sides::ComparisonError;
 use crate::sides::{BASE, HEAD};
@@ -52,11 +54,15 @@ pub(crate) struct MeasuredRounds {
 pub struct PairedResult {
     /// The verdicts, by the metrics of their quantities.
     pub metrics: BTreeMap<&'static Key, Judgement>,
-    /// The medians of both sides, for every metric that their blocks report.
+    /// The medians of both sides, for every metric that their blocks report. A share has its means.
     pub medians: BTreeMap<&'static Key, (f64, f64)>,
-    /// Whether the machine was too busy for some of its quantities.
-    pub was_busy: bool,
-    /// Any other reason why some or all verdicts are missing.
+    /// The tolerances that noise has widened.
+    pub widened: BTreeMap<&'static Key, f64>,
+    /// Whether the blocks of base and head have reported a quantity.
+    pub reported: BTreeMap<&'static Key, [bool; 2]>,
+    /// Whether every request of the head was answered.
+    pub head_answered_all: bool,
+    /// The reason why some or all verdicts are missing.
     pub failure: Option<ComparisonError>,
     /// The part of the work that its verdicts do not cover.
     pub caveat: Option<String>,
@@ -100,10 +106,10 @@ pub fn decide_fresh(
 pub(crate) fn decide(all: &[MeasuredRounds], plan: &SamplingPlan) -> Vec<PairedResult> {
     let of_rounds = all.iter().enumerate();
     let asked: Vec<_> = of_rounds
-        .flat_map(|(index, one)| one.judgeable_quantities(plan).map(move |quantity| (index, quantity)))
+        .flat_map(|(index, one)| one.applied_quantities(plan).map(move |quantity| (index, quantity)))
         .collect();
     let evidence: Vec<_> =
-        asked.iter().map(|&(index, quantity)| all[index].evidence(plan, quantity)).collect();
+        asked.iter().map(|(index, quantity)| all[*index].evidence(plan, quantity)).collect();
     let mut results: Vec<_> = all.iter().map(|rounds| rounds.without_verdicts(plan)).collect();
     for ((index, quantity), judged) in asked.into_iter().zip(judge_all(&evidence, plan.seed)) {
         let rounds = &all[index];
@@ -157,14 +163,14 @@ impl MeasuredRounds {
             return None;
         }
         if self.confirmed.is_some() {
-            let is_open = |(quantity, shift): (&BlockQuantity, Shift)| {
+            let is_open = |(quantity, shift): (BlockQuantity, Shift)| {
                 let factor =
                     match BlockQuantity::LIFE_QUANTITIES.iter().any(|of| of.metric == quantity.metric) {
                         true => EARLY_STOP_FACTOR_OF_LIVES,
                         false => EARLY_STOP_FACTOR.max(plan.quantities as f64),
                     };
-                count < plan.max_fresh_pairs(looks_changed(quantity, &shift))
-                    && is_unsure(&shift, &plan.rules(quantity), factor)
+                count < plan.max_fresh_pairs(looks_changed(&quantity, &shift))
+                    && is_unsure(&shift, &plan.rules(&quantity), factor)
             };
             let goes_on = count < MIN_PAIRS_TO_CLEAR || self.shifts(plan).into_iter().any(is_open);
             return goes_on.then_some(DecidingStage::Confirmed);
@@ -181,7 +187,7 @@ impl MeasuredRounds {
         }
         let mut doubts = self.shifts(plan);
         doubts.retain(|(quantity, shift)| may_matter(shift, &plan.rules(quantity)));
-        let is_suspect = |(quantity, shift): &(&BlockQuantity, Shift)| {
+        let is_suspect = |(quantity, shift): &(BlockQuantity, Shift)| {
             let worse = worsening(shift, quantity.better);
             let is_obvious = worse.lower > quantity.tolerance || worse.upper < -quantity.tolerance;
             // An estimate that is still beyond the tolerance after the second series is a suspect, however noisy it is.
@@ -192,7 +198,7 @@ impl MeasuredRounds {
             self.confirmed = Some(Vec::new());
             return Some(DecidingStage::Confirmed);
         }
-        let is_open = |(quantity, _): &(&BlockQuantity, Shift)| {
+        let is_open = |(quantity, _): &(BlockQuantity, Shift)| {
             !ends_series || (has_time || is_cpu(quantity)) && count < plan.max_screen_pairs()
         };
         doubts.iter().any(is_open).then_some(DecidingStage::Screened)
@@ -210,26 +216,36 @@ impl MeasuredRounds {
     }
 
     /// Returns the shifts of the head in the current stage.
-    fn shifts(&self, plan: &SamplingPlan) -> Vec<(&BlockQuantity, Shift)> {
-        let shift = |one| Some((one, shift_of(&pairs(self.deciding_rounds().0, one), plan.seed)?));
-        self.judgeable_quantities(plan).filter_map(shift).collect()
+    fn shifts(&self, plan: &SamplingPlan) -> Vec<(BlockQuantity, Shift)> {
+        let shift = |one| Some((one, self.evidence(plan, &one).shift(plan.seed)?));
+        self.applied_quantities(plan).filter_map(shift).collect()
     }
 
     /// Returns the pairs of a quantity in the deciding rounds, with the rules for judging them.
     fn evidence(&self, plan: &SamplingPlan, quantity: &BlockQuantity) -> BenchmarkPairs {
         let (rounds, stage) = self.deciding_rounds();
-        BenchmarkPairs { pairs: pairs(rounds, quantity), rules: plan.rules(quantity), stage }
+        BenchmarkPairs {
+            pairs: pairs(rounds, quantity),
+            is_share: quantity.is_share(),
+            rules: plan.rules(quantity),
+            stage,
+        }
     }
 
-    /// Returns the quantities that can be judged. Those that need a quiet machine need it in both the screening and the
-    /// deciding rounds.
-    fn judgeable_quantities(&self, plan: &SamplingPlan) -> impl Iterator<Item = &BlockQuantity> + use<'_> {
-        let is_quiet = |rounds: &[RoundReadings]| {
-            let blocks = rounds.iter().flatten().map(|readings| &readings.block);
-            rounds.is_empty() || has_low_run_delay(blocks, plan.policy.run_delay)
-        };
-        let quiet = is_quiet(&self.screened) && is_quiet(self.deciding_rounds().0);
-        self.quantities.iter().filter(move |quantity| quiet || !quantity.needs_quiet)
+    /// Returns the quantities with the tolerances under which they are judged. Noise widens that of a share, and on a busy
+    /// machine those of rates and response times.
+    fn applied_quantities(&self, plan: &SamplingPlan) -> impl Iterator<Item = BlockQuantity> + use<'_> {
+        let rounds = self.deciding_rounds().0;
+        let blocks = rounds.iter().flatten().map(|readings| &readings.block);
+        let is_busy = !has_low_run_delay(blocks, plan.policy.run_delay);
+
+        self.quantities.iter().map(move |&quantity| {
+            if !(quantity.is_share() || quantity.needs_quiet && is_busy) {
+                return quantity;
+            }
+            let of_base: Vec<f64> = values(rounds, BASE, &quantity).collect();
+            BlockQuantity { tolerance: widened_tolerance(quantity.tolerance, &of_base), ..quantity }
+        })
     }
 
     fn deciding_rounds(&self) -> (&[RoundReadings], DecidingStage) {
@@ -243,11 +259,28 @@ impl MeasuredRounds {
         let medians = |quantity: &BlockQuantity| {
             let (mut base, mut head): (Vec<f64>, Vec<f64>) =
                 pairs(self.deciding_rounds().0, quantity).into_iter().unzip();
-            Some((quantity.metric, median(&mut base).zip(median(&mut head))?))
+            // Failures come in few blocks, which a median would leave out.
+            let typical = |values: &mut [f64]| match quantity.is_share() {
+                true => Mean::of(values).map(|mean| mean.value),
+                false => median(values),
+            };
+            Some((quantity.metric, typical(&mut base).zip(typical(&mut head))?))
         };
+
+        let applied = self.applied_quantities(plan).zip(&self.quantities);
+        let widened = applied.filter(|(applied, stated)| applied.tolerance > stated.tolerance);
+
+        let rounds = self.deciding_rounds().0;
+        let reported = |quantity: &BlockQuantity| {
+            let has_value = |side| values(rounds, side, quantity).any(|value| value > 0.0);
+            (quantity.metric, [BASE, HEAD].map(has_value))
+        };
+
         PairedResult {
             medians: BlockQuantity::ALL.iter().chain(&self.quantities).filter_map(medians).collect(),
-            was_busy: self.judgeable_quantities(plan).count() < self.quantities.len(),
+            widened: widened.map(|(applied, _)| (applied.metric, applied.tolerance)).collect(),
+            reported: self.quantities.iter().map(reported).collect(),
+            head_answered_all: values(rounds, HEAD, &BlockQuantity::SUCCESS).all(|success| success == 1.0),
             failure: self.failed.clone(),
             ..PairedResult::default()
         }
@@ -283,6 +316,11 @@ fn is_unsure(shift: &Shift, rules: &Rules, early_stop_factor: f64) -> bool {
 fn pairs(rounds: &[RoundReadings], quantity: &BlockQuantity) -> Vec<(f64, f64)> {
     let value = |round: &RoundReadings, side: usize| round.get(side)?.metric(quantity.metric);
     rounds.iter().filter_map(|round| value(round, BASE).zip(value(round, HEAD))).collect()
+}
+
+/// Returns one side's values of a quantity, in the order of the rounds.
+fn values(rounds: &[RoundReadings], side: usize, quantity: &BlockQuantity) -> impl Iterator<Item = f64> {
+    rounds.iter().filter_map(move |round| round.get(side)?.metric(quantity.metric))
 }
 
 /// Returns whether no pair differs by more than the tolerance.

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use consensus_bench_owned::Temporary;
-use consensus_bench_process::named_manifests::file_beside;
+use consensus_bench_process::child::copy_files_beside;
 use consensus_bench_store::{ProgramError, write_stripped};
 use protocol_core::locked;
 
@@ -92,9 +92,7 @@ impl Copies {
         let copy = PathBuf::from(copy);
         if !copy.exists() {
             copy_program(stripped, &copy)?;
-            if file_beside(program).exists() {
-                fs::copy(file_beside(program), file_beside(&copy))?;
-            }
+            copy_files_beside(program, &copy)?;
         }
         Ok(copy)
     }
@@ -114,6 +112,8 @@ fn copy_program(from: &Path, to: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_process::named_manifests::file_beside;
+
     use super::*;
 
     #[test]

@@ -133,7 +133,8 @@ pub struct SamplingPolicy {
     pub confirm_pairs: usize,
     /// The length of a block, in milliseconds.
     pub block_ms: f64,
-    /// The limit on the fraction of time that threads wait for a core. Above it, only CPU time is judged.
+    /// The limit on the fraction of time that threads wait for a core. Above it, noise widens the tolerances of rates and
+    /// response times.
     pub run_delay: f64,
 }
 

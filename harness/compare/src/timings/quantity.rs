@@ -1,7 +1,7 @@
 //! The quantities in which blocks are compared, and their tolerances. Comparisons of baselines, programs and protocols,
 //! and the gate, all take their tolerances from one policy.
 
-use consensus_bench_data::metric::{self, Key, Quantity};
+use consensus_bench_data::metric::{self, Form, Key, Quantity};
 use consensus_bench_data::results::Better;
 
 /// A number that blocks report.
@@ -30,6 +30,8 @@ impl BlockQuantity {
     pub const P50: BlockQuantity = BlockQuantity::of(metric::RESPONSE_NS_P50);
     /// The p99 of the response time.
     pub const P99: BlockQuantity = BlockQuantity::of(metric::RESPONSE_NS_P99);
+    /// The share of the requests that were answered.
+    pub const SUCCESS: BlockQuantity = BlockQuantity::of(metric::SUCCESS_RATIO);
     /// The heap after a fixed number of commands.
     pub const MEMORY: BlockQuantity = BlockQuantity::of(metric::OWN_HEAP_BYTES);
     /// The outage after a crash of the leader.
@@ -56,8 +58,16 @@ impl BlockQuantity {
         BlockQuantity { metric, unit, better, needs_quiet, tolerance }
     }
 
-    /// Returns the quantity with at least this tolerance.
+    /// Returns whether the quantity is a share of the requests, and no cost.
+    pub(crate) fn is_share(&self) -> bool {
+        self.metric.quantity().form == Form::Share
+    }
+
+    /// Returns the quantity with at least this tolerance of costs, which leaves a share as it is.
     pub fn with_min_tolerance(self, tolerance: f64) -> BlockQuantity {
+        if self.is_share() {
+            return self;
+        }
         BlockQuantity { tolerance: self.tolerance.max(tolerance), ..self }
     }
 }

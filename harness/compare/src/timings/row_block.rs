@@ -67,6 +67,7 @@ impl Readings {
             throughput_per_s,
             response_ns_p50,
             run_delay: None,
+            success_ratio: None,
         }
         .into()
     }
@@ -124,6 +125,7 @@ pub fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, Run
                 throughput_per_s: metric(metric::THROUGHPUT_PER_S).unwrap_or_default(),
                 response_ns_p50: metric(metric::RESPONSE_NS_P50).unwrap_or_default(),
                 run_delay: metric(metric::RUN_DELAY_RATIO),
+                success_ratio: metric(metric::SUCCESS_RATIO),
             };
             let response_ns_p99 = result.headline(BlockQuantity::P99.metric).map(|metric| metric.value);
             Ok(Readings { response_ns_p99, ..block.into() })

@@ -247,6 +247,14 @@ impl Finding {
         matches!(&self.fact, Fact::Change(change) if change.verdict == FindingVerdict::Improved)
     }
 
+    /// Returns whether a count has passed with the same value on both sides, in the library's own part too.
+    pub fn is_equal_count(&self) -> bool {
+        let is_same = |change: &Change| {
+            change.base == change.head && change.explanation.library.is_none_or(|own| own.relative == 0.0)
+        };
+        self.verdict() == FindingVerdict::Passed && self.change().is_none_or(is_same)
+    }
+
     /// Returns the relative change, which is positive if the value got worse.
     pub fn worsening(&self) -> Option<f64> {
         let change = self.change()?;

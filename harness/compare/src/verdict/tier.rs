@@ -3,7 +3,6 @@
 use std::fmt;
 
 use super::omission::Omission;
-use crate::shift::FindingVerdict;
 use clap::ValueEnum;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -107,13 +106,9 @@ impl TierReport {
         TierReport { status: TierStatus::Omitted(omission, reason.into()), ..self }
     }
 
-    /// Returns the report without the findings that have passed, unless they have the library's own change. Of counts, those
-    /// are too many to list.
-    pub fn without_passed(mut self) -> TierReport {
-        self.findings.retain(|finding| {
-            finding.verdict() != FindingVerdict::Passed
-                || finding.explanation().is_some_and(|one| one.library.is_some())
-        });
+    /// Returns the report without the counts that are equal on both sides, which are too many to list.
+    pub fn without_equal(mut self) -> TierReport {
+        self.findings.retain(|finding| !finding.is_equal_count());
         self
     }
 

@@ -139,7 +139,10 @@ pub fn causes(report: &Report, is_whole: bool) -> Vec<Cause<'_>> {
         if values[0].is_change() && values[0].finding.is_loss() {
             effects.extend(describe_edits(report, &values));
         }
-        causes.push((is_rest, Cause { heading: sanitize(&heading), effects, values }));
+        causes.push((
+            is_rest && !values[0].is_new_failure(),
+            Cause { heading: sanitize(&heading), effects, values },
+        ));
     }
     causes.sort_by(|(a_is_rest, a), (b_is_rest, b)| {
         let [a, b] = [a, b].map(|cause| cause.values[0]);

@@ -1,6 +1,6 @@
 //! Every value of a tier, as tables that name each metric as rules and acceptances do.
 
-use crate::verdict::{FindingVerdict, Report, Scope, Tier, TierReport};
+use crate::verdict::{Report, Scope, Tier, TierReport};
 
 use super::rivals::ratio_text;
 use super::value::Value;
@@ -16,8 +16,7 @@ pub struct Listing<'a> {
     pub lines: Vec<(Value<'a>, Vec<String>)>,
 }
 
-/// Returns a listing for each tier. It leaves out what has passed without an interval, unless that is a threshold or
-/// has the library's own change. The costs of two protocols have a ratio instead of a change and a verdict.
+/// Returns a listing for each tier. It leaves out only what is equal on both sides. The costs of two protocols have a ratio instead of a change and a verdict.
 pub fn listings(report: &Report) -> impl Iterator<Item = Listing<'_>> {
     let tiers = report.tiers.iter().filter(|tier| report.scope == Scope::Gate || !tier.findings.is_empty());
     tiers.map(|tier| listing(report, tier))
@@ -26,12 +25,7 @@ pub fn listings(report: &Report) -> impl Iterator<Item = Listing<'_>> {
 fn listing<'a>(report: &Report, tier: &'a TierReport) -> Listing<'a> {
     let mut values: Vec<Value<'_>> =
         tier.findings.iter().map(|finding| Value { tier: tier.tier, finding }).collect();
-    values.retain(|value| {
-        value.finding.verdict() != FindingVerdict::Passed
-            || value.finding.shift().is_some()
-            || value.library_text().is_some()
-            || tier.tier == Tier::Targets
-    });
+    values.retain(|value| !value.is_equal() || value.library_text().is_some() || tier.tier == Tier::Targets);
     values.sort_by(Value::by_size);
     let has_metrics = values.iter().any(|value| value.finding.change().is_some());
     let has_base = has_metrics && tier.tier != Tier::Targets;
@@ -48,7 +42,7 @@ fn listing<'a>(report: &Report, tier: &'a TierReport) -> Listing<'a> {
         ("change", has_base && is_change),
         ("library", is_change && values.iter().any(|value| value.library_text().is_some())),
         ("95 % interval", has_intervals && is_change),
-        ("tolerance", has_intervals && is_change),
+        ("tolerance", (has_intervals || values.iter().any(Value::is_tolerated_change)) && is_change),
         ("verdict", is_change || values.iter().any(has_verdict)),
     ];
     let line = |value: Value<'_>| {

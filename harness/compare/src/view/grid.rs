@@ -25,9 +25,8 @@ fn line_in(report: &Report) -> impl Fn(&Finding) -> String {
 
 fn cells(report: &Report) -> BTreeMap<(String, Area), Lines> {
     let line_of = line_in(report);
-    let busy = report.busy.iter().map(|finding| Value { tier: Tier::Paired, finding });
     let mut cells = BTreeMap::<_, Vec<Value<'_>>>::new();
-    for value in values(report).filter(Value::is_cost).chain(busy) {
+    for value in values(report).filter(Value::is_cost) {
         let Some(key) = value.cost_key() else { continue };
         // Equal numbers of signatures do not show that the CPU time is equal.
         let is_part_of_cpu = area_of(key) == Area::Cpu && value.tier == Tier::Exact;
@@ -67,7 +66,7 @@ pub fn grid(report: &Report, corner: &str, render: impl Fn(&[(Verdict, String)])
     let cells = cells(report);
     let columns: BTreeSet<Area> = cells.keys().map(|(_, column)| *column).collect();
     let heads: Vec<&str> = [corner].into_iter().chain(columns.iter().map(|column| column.name())).collect();
-    let in_order: Vec<String> = report.findings().chain(&report.busy).map(line_in(report)).collect();
+    let in_order: Vec<String> = report.findings().map(line_in(report)).collect();
     let lines = distinct(in_order.iter().map(String::as_str))
         .into_iter()
         .filter(|line| columns.iter().any(|&column| cells.contains_key(&(line.to_string(), column))));
@@ -93,7 +92,7 @@ pub fn legend(report: &Report) -> String {
         (has(&|verdict, _| verdict != Verdict::Same), "A cell has the largest change of any benchmark."),
         (has(&|_, text| text == "ok"), "ok: no loss beyond the tolerance."),
         (has(&|verdict, text| verdict == Verdict::Unknown && text != NOTHING), "?: inconclusive."),
-        (!report.busy.is_empty(), "-: left out, because other programs used the cores."),
+        (has(&|_, text| text == NOTHING), "-: not judged."),
         (values(report).any(is_untimed), "equal: the same counts, or the same code, which is not timed."),
     ];
     sentences

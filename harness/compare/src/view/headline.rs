@@ -17,6 +17,8 @@ use crate::verdict::{
 
 /// The most reasons in the line.
 const MAX_REASONS: usize = 2;
+/// The most tolerated changes that a pass names.
+const MAX_CHANGES: usize = 2;
 
 /// The first line of a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,7 +137,6 @@ fn lack_of_verdict(all: &[Value<'_>], report: &Report, objection: Option<Objecti
     let rows = distinct(failed.map(|finding| &*finding.row));
     let tiers: Vec<&str> =
         report.tiers.iter().filter(|tier| fails(tier.omission())).map(|tier| tier.tier.name()).collect();
-    let open = all.iter().filter(|value| value.finding.verdict() == FindingVerdict::Inconclusive).count();
     let kind = if tiers.len() == 1 { "tier" } else { "tiers" };
     match objection {
         Some(Objection::Interrupted) => "the comparison was interrupted".into(),
@@ -145,8 +146,9 @@ fn lack_of_verdict(all: &[Value<'_>], report: &Report, objection: Option<Objecti
         _ if !tiers.is_empty() => format!("the {kind} {} did not finish", listed(&tiers)),
         _ if rows.contains(&SOURCES_ROW) => "the changed sources gave the base's program".into(),
         _ if !rows.is_empty() => format!("{} could not be judged", listed(&rows)),
-        Some(Objection::Inconclusive) => format!("a loss is not ruled out in {}", counted(open, "value")),
-        _ => "nothing could be judged".into(),
+        _ => describe_open(all)
+            .filter(|_| objection == Some(Objection::Inconclusive))
+            .unwrap_or("nothing could be judged".into()),
     }
 }
 
@@ -222,6 +224,8 @@ fn describe_pass(all: &[Value<'_>], report: &Report) -> (Verdict, String) {
         (None, Some(_)) => Verdict::Better,
         (None, None) => Verdict::Same,
     };
+    let is_any_beyond_tolerance = loss.is_some() || gain.is_some();
+
     let mut reasons: Vec<String> = loss.into_iter().chain(gain).chain(warnings).collect();
     if has_same_program(report) {
         reasons.push("the changed sources gave the base's program".into());
@@ -233,22 +237,58 @@ fn describe_pass(all: &[Value<'_>], report: &Report) -> (Verdict, String) {
     if !new.is_empty() {
         reasons.insert(0, format!("the base has nothing to compare {} with", listed(&new)));
     }
-    (mark, format!("{opening}: {}", joined(reasons)))
+
+    let open = describe_open(all).map(|open| format!(", but {open}")).unwrap_or_default();
+    let largest = describe_tolerated(all, is_any_beyond_tolerance).unwrap_or_default();
+    (mark, format!("{opening}: {}{open}{largest}", joined(reasons)))
+}
+
+/// Names the values that have no verdict, with the most important one first.
+fn describe_open(all: &[Value<'_>]) -> Option<String> {
+    let is_open = |value: &&Value<'_>| value.finding.verdict() == FindingVerdict::Inconclusive;
+    let open: Vec<&Value<'_>> =
+        all.iter().filter(is_open).filter(|value| value.finding.row != SOURCES_ROW).collect();
+
+    let of_costs = open.iter().filter(|value| value.is_cost());
+    let Some(first) = of_costs.clone().min_by(|a, b| a.by_importance(b)) else {
+        return (!open.is_empty()).then(|| "not all could be judged".into());
+    };
+    let others = match of_costs.count() - 1 {
+        0 => String::new(),
+        count => format!(" and in {}", counted(count, "more value")),
+    };
+    Some(format!("a loss is not ruled out in {} of {}{others}", first.cost(), first.place()))
+}
+
+/// Returns a further sentence with the largest changes that the tolerances allow, one for each cost. Beside a confirmed change, it
+/// has only the losses.
+fn describe_tolerated(all: &[Value<'_>], only_losses: bool) -> Option<String> {
+    let mut changes: Vec<&Value<'_>> = all.iter().filter(|value| value.is_tolerated_change()).collect();
+    changes.retain(|value| !only_losses || value.is_significant() && value.finding.worsening() > Some(0.0));
+    // A count that only varies between seeds can differ more than a real change.
+    changes.sort_by(|a, b| b.is_significant().cmp(&a.is_significant()).then(a.by_size(b)));
+    let mut costs = BTreeSet::new();
+    changes.retain(|value| costs.insert(value.cost()));
+    changes.truncate(MAX_CHANGES);
+
+    let describe =
+        |value: &&Value<'_>| format!("{} {} in {}", value.cost(), value.change_text(), value.place());
+    let described: Vec<String> = changes.iter().map(describe).collect();
+    let subject = if only_losses { "tolerated losses" } else { "changes" };
+    (!described.is_empty()).then(|| format!(". The largest {subject}: {}", described.join(", ")))
 }
 
 fn describe_no_change(all: &[Value<'_>], report: &Report) -> String {
     let costs = judged(report, |tier| !matches!(tier.tier, Tier::Safety | Tier::Targets));
     // Where both sides are the same program, the timings have findings and are not judged.
     let costs = costs.max(all.iter().filter(|value| value.is_cost()).count());
-    let found = match (costs, judged(report, |tier| tier.tier == Tier::Safety)) {
+    let has_changes =
+        all.iter().any(|value| value.is_tolerated_change() || value.is_cost() && value.is_significant());
+
+    match (costs, judged(report, |tier| tier.tier == Tier::Safety)) {
         (0, 0) => format!("no objection to {}", counted(judged(report, |_| true), "value")),
         (0, schedules) => format!("no violation was found in {}", counted(schedules, "schedule")),
+        _ if has_changes => "no loss beyond the tolerances".into(),
         _ => format!("no change was found in {}", counted(costs, "value")),
-    };
-    let open = all.iter().filter(|value| value.finding.verdict() == FindingVerdict::Inconclusive);
-    match (open.clone().count(), open.clone().all(Value::is_unclear)) {
-        (0, _) => found,
-        (count, true) => format!("{found}, but a loss is not ruled out in {count}"),
-        (_, false) => format!("{found}, but not all could be judged"),
     }
 }

@@ -215,6 +215,7 @@ impl From<&Report> for GateReport {
         let entry = report.acceptance.iter().map(|entries| format!("{BEFORE_ACCEPTANCE}{entries}"));
         let verdict = match report.objections().first() {
             None => GateVerdict::Pass,
+            Some(&open @ Objection::Inconclusive) if report.tolerates(open) => GateVerdict::Pass,
             Some(Objection::Violation) => GateVerdict::Unsafe,
             Some(Objection::Loss) => GateVerdict::Regression,
             Some(Objection::Interrupted | Objection::Failure | Objection::Unfinished) => {
@@ -243,7 +244,7 @@ fn as_one_tier(tiers: &[verdict::TierReport]) -> verdict::TierReport {
     let timings = tiers.iter().find(|tier| tier.tier == Tier::Paired);
     let mut all = timings.cloned().unwrap_or(verdict::TierReport::new(Tier::Paired));
     for counts in tiers.iter().filter(|tier| tier.tier != Tier::Paired) {
-        let mut counts = counts.clone().without_passed();
+        let mut counts = counts.clone().without_equal();
         // The timings stand in for instructions that can't be counted.
         if let verdict::TierStatus::Omitted(omission, reason) = counts.status.clone()
             && omission.is_excused()

@@ -2,7 +2,6 @@
 
 use crate::edits::{EditedFile, EditedFunction};
 use crate::findings::Findings;
-use crate::policy::Policy;
 use crate::verdict::{
     Change, Explanation, Fact, Finding, FindingVerdict, LibraryChange, Omission, Report, SOURCES_ROW, Scope,
     Shift, SideDescription, Tier, TierReport, VerdictEffect,
@@ -44,7 +43,7 @@ fn report(timings: impl IntoIterator<Item = Finding>) -> Report {
 
 fn report_of(mut found: Findings) -> Report {
     found.timings.judged = found.iter().filter_map(Finding::change).count();
-    found.report(Scope::Stored, ["before".into(), "this run".into()], &Policy::shipped().unwrap())
+    found.report(Scope::Stored, ["before".into(), "this run".into()])
 }
 
 /// Returns the report with these functions as edited, on the lines 10, 20 and so on of one file.
@@ -341,7 +340,7 @@ fn the_decision_says_whether_the_change_is_blocked_and_why() {
     ];
     insta::assert_snapshot!(reports.map(|report| headline(&report).line).join("\n"), @r"
     Passed: no change was found in 1 value
-    Passed: no change was found in 2 values, but a loss is not ruled out in 1
+    Passed: no loss beyond the tolerances, but a loss is not ruled out in CPU time of large_commands/a
     No verdict: nothing could be judged
     Passed: a is better in CPU time (-20 %)
     Passed with a warning: a is worse in held heap (+6.0 %), and a is better in allocations (-48 %)
@@ -351,6 +350,57 @@ fn the_decision_says_whether_the_change_is_blocked_and_why() {
     No verdict: snapshot/b could not be judged, and a is worse in CPU time (+20 %)
     Worse: a is worse in CPU time (+20 %)
     ");
+}
+
+#[test]
+fn a_pass_names_its_largest_changes_and_every_view_has_them() {
+    let count = |key, head| {
+        let change =
+            Change { tolerance: 0.02, ..Change::of(key).judged(FindingVerdict::Passed, [1e3, head]) };
+        Finding::new("loss/a", Fact::Change(change), VerdictEffect::Block)
+    };
+    let mut found = Findings::default();
+    found.counts.findings =
+        vec![count(metric::TOTAL_ALLOCATIONS, 1e3), count(metric::TOTAL_MESSAGES, 1_019.0)];
+    found.timings.findings.push(finding("commit/a", metric::CPU_NS_PER_COMMIT, 0.016));
+    found.timings.findings.push(finding("commit/a", metric::RESPONSE_NS_P50, 0.005));
+    let report = Report { scope: Scope::Programs, ..report_of(found) };
+
+    assert_eq!(
+        headline(&report).line,
+        "Passed: no loss beyond the tolerances. The largest changes: messages +1.9 % in loss/a, CPU/commit +1.6 % in commit/a"
+    );
+    for text in [full_text(&report), markdown(&report), json_text(&(&report).into()).unwrap()] {
+        assert!(text.contains("total_messages"), "{text}");
+        assert!(!text.contains("total_allocations"), "{text}");
+    }
+}
+
+#[test]
+fn a_gain_hides_no_open_value_and_no_tolerated_loss() {
+    let mut open = finding("commit/a", metric::RESPONSE_NS_P50, 0.4);
+    open.change_mut().unwrap().verdict = FindingVerdict::Inconclusive;
+    let mut report = report([finding("commit/a", metric::CPU_NS_PER_COMMIT, -0.2), open, workload(0, 0.02)]);
+
+    let line = headline(&report).line;
+    assert!(line.contains("(-20 %), but a loss is not ruled out in p50 of commit/a."), "{line}");
+    assert!(line.contains("The largest tolerated losses: CPU time +2.0 %"), "{line}");
+
+    report.demands.is_strict = true;
+    assert_eq!(headline(&report).line, "No verdict: a loss is not ruled out in p50 of commit/a");
+    assert_eq!(report.decision().exit_code, 4);
+}
+
+#[test]
+fn new_failures_lead_the_report() {
+    let mut found = Findings::default();
+    found.counts.findings.push(finding("idle/a", metric::TOTAL_MESSAGES, 0.9));
+    found.timings.findings.push(blamed(finding("commit/a", metric::CPU_NS_PER_COMMIT, 0.5), "retry"));
+    found.timings.findings.push(finding("commit/a", metric::SUCCESS_RATIO, -0.04));
+    let report = report_of(found);
+
+    assert_eq!(headline(&report).line, "Worse: a is worse in success (-4.0 %)");
+    assert!(causes(&report, false)[0].effects[0].contains("success"), "{}", screen(&report));
 }
 
 #[test]

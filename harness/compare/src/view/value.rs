@@ -89,6 +89,28 @@ impl<'a> Value<'a> {
         self.is_cost() && (self.finding.is_loss() || self.finding.is_gain())
     }
 
+    /// Returns whether a cost has passed although it has changed: its counts differ, or the interval of its timing excludes zero.
+    pub(super) fn is_tolerated_change(&self) -> bool {
+        let has_changed = if self.is_count() { !self.is_equal() } else { self.is_significant() };
+        self.is_cost() && self.finding.verdict() == FindingVerdict::Passed && has_changed
+    }
+
+    /// Returns whether the sides differ by more than their interval, if they have one.
+    pub(super) fn is_significant(&self) -> bool {
+        match self.finding.shift() {
+            // Without a width, the interval of a timing is that of a single pair.
+            Some(shift) if !self.is_count() && shift.lower == shift.upper => false,
+            Some(shift) => shift.lower > 0.0 || shift.upper < 0.0,
+            None => self.sides()[0] != self.sides()[1],
+        }
+    }
+
+    /// Returns whether the value is a confirmed loss of success.
+    pub(super) fn is_new_failure(&self) -> bool {
+        self.finding.is_loss()
+            && self.finding.metric().is_some_and(|key| key.has_quantity_of(metric::SUCCESS_RATIO))
+    }
+
     /// Returns whether the value counts what the protocol does, such as its messages or flushes.
     pub(super) fn is_behaviour(&self) -> bool {
         let column = self.finding.metric().map(area_of);
@@ -256,10 +278,14 @@ impl<'a> Value<'a> {
     }
 }
 
-/// Sorts values by their importance. If a count of the behaviour is among the gravest, the one that changed most leads,
-/// because the other costs follow from it.
+/// Sorts values by their importance. New failures lead, or else the count of the behaviour that changed most among the gravest,
+/// because the other costs follow from them.
 pub(super) fn sort_by_importance(values: &mut [Value<'_>]) {
     values.sort_by(Value::by_importance);
+    if values.first().is_some_and(Value::is_new_failure) {
+        return;
+    }
+
     let counts = (0..values.len())
         .filter(|&place| values[place].is_behaviour() && values[place].severity() == values[0].severity());
     if let Some(largest) = counts.min_by(|&a, &b| values[a].by_size(&values[b])) {

@@ -45,7 +45,7 @@ pub struct Quantity {
     pub tolerance: f64,
     /// The change of a whole workload that is too small to matter. A log line on a rare path stays below it.
     pub slack: f64,
-    /// Whether other load on the machine's cores changes it in a comparison's blocks.
+    /// Whether other load on the machine's cores changes it in a comparison's blocks, and so widens its tolerance.
     pub needs_quiet: bool,
     /// Whether guarantees depend on it, so that less may mean a weaker guarantee.
     pub backs_guarantee: bool,

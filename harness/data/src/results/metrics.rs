@@ -72,7 +72,7 @@ declare! {
     SUCCESS_RATIO = higher("success_ratio", "1")
         .form(Share).head("success")
         .per(Per::Request, |window| Some(window.requests.answered))
-        .ranked().area(Area::Response).priority(1).shown_otherwise();
+        .ranked().tolerance(0.001).area(Area::Response).priority(1).shown_otherwise();
 
     // Service times, measured from when a request was sent, and their stages.
     SERVICE_NS_MEAN = lower("service_ns_mean", "ns").kind(Service).column("their sum");

@@ -70,6 +70,12 @@ impl Scenarios {
         Scenarios::parse(&format!("preset {name}"), text)
     }
 
+    /// Returns the names of the scenarios of all built-in profiles.
+    pub fn built_in_names() -> impl Iterator<Item = String> {
+        let profiles = BUILT_IN.iter().flat_map(|(name, _)| Scenarios::of_profile(name));
+        profiles.flat_map(|profile| profile.all).map(|scenario| scenario.name)
+    }
+
     /// Reads the scenarios of a file. Paths in the file are relative to the file.
     pub fn read(path: &Path) -> Result<Scenarios, ScenarioError> {
         let text =

@@ -8,13 +8,14 @@ use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
 use consensus_bench_data::scenario::{DiskTrouble, Placement};
 use consensus_bench_process::child;
-use protocol_core::{Descriptor, Protocol, Settings};
-use protocol_live::{Agent, Assignment, Distributed, PROXY, Server, Start, Talk, out_of_reach};
+use protocol_core::{Protocol, Settings};
+use protocol_live::{Agent, Assignment, Distributed, Server, Start, Talk, out_of_reach};
 
 use serde_json::json;
 
@@ -66,14 +67,22 @@ pub fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsStrin
     format!("this program can't restart itself: {error}")
 }
 
-/// Returns whether a descriptor belongs to a server. Only servers have the proxy tunable.
-pub fn are_servers(descriptor: &Descriptor) -> bool {
-    descriptor.tunables.iter().any(|tunable| tunable.name == PROXY.name)
-}
-
 /// Returns whether a protocol's nodes are third-party servers.
 pub fn is_server(protocol: &dyn Protocol) -> bool {
     Server::behind(protocol).is_some()
+}
+
+/// Returns the program of the server that a suite has under this name, and the environment variable that chooses it.
+pub fn program_of_server(name: &str, protocol: &dyn Protocol) -> Option<(String, PathBuf)> {
+    let (product, program) = Server::behind(protocol)?.program()?;
+    // A server such as `etcd-next` has a variable of its own, whereas `etcd-registers` has that of its product.
+    let of_name = format!("{PROGRAMS}{}", name.to_uppercase());
+    let chosen = std::env::vars_os().filter_map(|(variable, _)| variable.into_string().ok());
+    let chosen = chosen.filter(|variable| variable.starts_with(PROGRAMS) && of_name.starts_with(variable));
+
+    let variable =
+        chosen.max_by_key(String::len).unwrap_or_else(|| format!("{PROGRAMS}{}", product.to_uppercase()));
+    Some((variable, std::path::absolute(program).ok()?))
 }
 
 /// Returns whether a protocol promises to flush a write before it acknowledges it.
@@ -156,9 +165,7 @@ pub(crate) fn replica_starter(protocol: String) -> Arc<Start> {
 #[cfg(test)]
 mod tests {
     use crate::bottlenecks;
-    use protocol_live::CONNECTIONS;
-
-    use super::*;
+    use protocol_live::{CONNECTIONS, PROXY};
 
     #[test]
     fn findings_use_the_real_tunable_names() {

@@ -49,7 +49,7 @@ pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str
         fill_workflow_folder(WORKFLOW, &place).replace("SOURCE", &arguments_to_install(&source)),
     ));
     files.push((top.join(comment), comment_text.into()));
-    write_files(files, &folder, top, &["target", "replica.bin"], &name)?;
+    write_files(files, &folder, top, &["target", "replica.bin", "installed"], &name)?;
     if matches!(&source, PackageSource::Folder(clone) if clone.is_absolute()) {
         say!(
             "The workflow installs consensus-bench from a local folder: replace that path with `--git ADDRESS --rev COMMIT`."

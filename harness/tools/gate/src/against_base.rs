@@ -81,7 +81,7 @@ impl Gate<'_> {
         let mut found = self.compare(&mut pairings, &self.options_of(Tier::Exact), progress);
         let has_workloads =
             found.counts.judged > 0 || found.iter().all(|one| one.omission() != Some(Omission::OldBase));
-        report.include(found.counts.without_passed());
+        report.include(found.counts.without_equal());
         report.findings.retain(|found| found.effect != VerdictEffect::Ignore);
         for (protocol, reason) in suite.all().iter().filter_map(|one| Some((one, reason_not_simulated(one)?)))
         {
@@ -145,7 +145,7 @@ impl Gate<'_> {
         };
         let mut pairings: Vec<Pairing> = head.rows.iter().filter(is_complete).filter_map(pairing).collect();
         report.include(
-            self.compare(&mut pairings, &self.options_of(Tier::Exact), progress).counts.without_passed(),
+            self.compare(&mut pairings, &self.options_of(Tier::Exact), progress).counts.without_equal(),
         );
         Ok(report)
     }

@@ -31,7 +31,8 @@ pub(crate) fn under_both_policies(commits: &Commits, options: &GateOptions) -> G
 pub(crate) fn excuse(mut report: TierReport, strict: &Policy, own: &Policy) -> TierReport {
     let tier = report.tier;
     for finding in report.findings.iter_mut().filter(|_| strict != own) {
-        let blocks = finding.effect == VerdictEffect::Block && Objection::of_finding(finding).is_some();
+        let objection = Objection::of_finding(finding).filter(|one| *one != Objection::Inconclusive);
+        let blocks = finding.effect == VerdictEffect::Block && objection.is_some();
         if let Some(edit) = blocks.then(|| excusing_edit(tier, finding, own)).flatten() {
             *finding = finding
                 .clone()

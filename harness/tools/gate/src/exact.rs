@@ -73,7 +73,9 @@ impl Gate<'_> {
         };
         let mut report = self.check_record(record, &scenarios, workloads, progress)?;
         let is_same_code = self.sides.commits.changed_code().is_some_and(|files| files.is_empty());
-        if self.sides.commits.base.is_none() || is_same_code && report.findings.is_empty() {
+        let differs_from_record =
+            report.findings.iter().any(|found| found.verdict() != FindingVerdict::Passed);
+        if self.sides.commits.base.is_none() || is_same_code && !differs_from_record {
             return Ok(report);
         }
         let mut of_base = match self.count_both_sides(scenarios, workloads, progress) {
@@ -165,7 +167,11 @@ fn adds_to_record(found: &Finding, is_unreported: impl Fn(&str) -> bool) -> bool
 fn fail_if_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
     let mut reasons = Vec::new();
     for one in suite.all() {
-        let differs = |found: &Finding| is_row_of(&found.row, &one.name) && found.harm().is_none();
+        let differs = |found: &Finding| {
+            is_row_of(&found.row, &one.name)
+                && found.harm().is_none()
+                && found.verdict() != FindingVerdict::Passed
+        };
         if let Some(why) = report.findings.iter().any(differs).then(|| reason_not_countable(one)).flatten() {
             report.findings.retain(|found| !differs(found));
             reasons.push(format!("{} is not counted: {why}", one.name));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
+use consensus_bench_compare::identity::note_on_versions;
 use consensus_bench_compare::pairing::{Host, Pairing};
 use consensus_bench_compare::sides::{BASE, ComparisonError, HEAD, SideFailure, SideSetup};
 use consensus_bench_process::child::{QUICK, output_of};
@@ -24,6 +25,9 @@ pub(crate) struct Listings<'a> {
 #[derive(Deserialize)]
 struct ListedProtocol {
     name: String,
+    /// The library or the server, with its version.
+    #[serde(default)]
+    implementation: String,
     /// Whether it can be measured in a long closed loop.
     closed_loop: bool,
     /// The settings that it is registered with.
@@ -54,6 +58,15 @@ impl<'a> Listings<'a> {
     pub(crate) fn removed(&self) -> impl Iterator<Item = &str> {
         let [base, head] = &self.listed;
         base.iter().map(|one| one.name.as_str()).filter(|name| head.iter().all(|one| one.name != *name))
+    }
+
+    /// Returns the note on the versions of a pairing's sides, unless they run one version of a library.
+    pub(crate) fn note_on_versions(&self, pairing: &Pairing) -> Option<String> {
+        let name = &pairing.sides[HEAD].protocol;
+        let [base, head] = self.listed.each_ref().map(|side| side.iter().find(|one| one.name == *name));
+        let versions = [base?, head?].map(|one| one.implementation.as_str());
+        (pairing.host != Host::Library || versions[BASE] != versions[HEAD])
+            .then(|| note_on_versions(versions))
     }
 
     /// Returns a protocol that both programs have, each with its own settings. `own` is the protocol in this program.

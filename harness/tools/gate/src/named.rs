@@ -89,7 +89,7 @@ impl Choice {
                     && (protocol.is_none() || [owner, owner.map(without_read_mode)].contains(&protocol))
             };
             let is_judged = |one: &&Finding| one.omission().is_none_or(|omission| !omission.is_excused());
-            if findings.iter().chain(&findings.busy).filter(is_judged).any(|one| is_named(&one.row)) {
+            if findings.iter().filter(is_judged).any(|one| is_named(&one.row)) {
                 return None;
             }
             let reason = match findings.unsupported.iter().any(|row| is_named(row)) {
@@ -166,8 +166,7 @@ fn report_of(
 ) -> Report {
     let not_judged = names.not_judged(&findings);
     findings.timings.findings.extend(not_judged);
-    Report { reproduce: options.reproduce.clone(), ..findings.report(scope, sides, &options.policy) }
-        .with_own_commands()
+    Report { reproduce: options.reproduce.clone(), ..findings.report(scope, sides) }.with_own_commands()
 }
 
 /// Compares a server with itself, in this many `comparisons`, resampled from `rounds` rounds on this machine. Returns

@@ -19,10 +19,6 @@ pub(crate) const NOISE_FILE: &str = "noise.json";
 /// Version of the schema of [`Noise`].
 pub(crate) const NOISE_SCHEMA_VERSION: u32 = 2;
 const DOCUMENT: Document = Document { what: "noise of a machine", version: NOISE_SCHEMA_VERSION };
-/// The fewest windows without a false alarm that show a quiet machine.
-const MIN_WINDOWS: usize = 300;
-/// The fewest rounds. With fewer, the windows are nearly identical.
-const MIN_ROUNDS: usize = 200;
 
 /// The noise of one machine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -71,27 +67,6 @@ pub struct DetectedEffect {
     pub measured: f64,
     /// The fraction of windows that reported a regression.
     pub detected: f64,
-}
-
-impl BenchNoise {
-    /// Returns the reason why an inconclusive value may not block under a tolerance. Returns `None` if enough windows
-    /// were judged, under no wider tolerance, and none raised a false alarm.
-    pub(crate) fn reason_not_to_block(&self, tolerance: f64) -> Option<String> {
-        let BenchNoise { rounds, windows, false_alarms, .. } = self;
-        if *false_alarms > 0 {
-            return Some(format!(
-                "{false_alarms} of {windows} A/A comparisons on this machine gave a false alarm"
-            ));
-        }
-        if *windows < MIN_WINDOWS || *rounds < MIN_ROUNDS {
-            return Some(format!(
-                "its noise was measured in {windows} windows of {rounds} rounds, but at least {MIN_WINDOWS} windows \
-                 of {MIN_ROUNDS} rounds are needed"
-            ));
-        }
-        (self.tolerance > tolerance)
-            .then(|| format!("its noise was measured under a tolerance of {} %", 100.0 * self.tolerance))
-    }
 }
 
 /// The reason why a machine's noise is not known.

@@ -2,6 +2,7 @@
 
 pub(crate) mod judging;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -39,7 +40,7 @@ impl Gate<'_> {
                     vec!["base and head are the same program, byte for byte: nothing was measured".into()];
                 Ok(TierReport { judged, notes, ..TierReport::new(Tier::Paired) })
             }
-            Some(built) => Ok(self.compare_timings(&built, progress)?.tier_of_timings(&self.options.policy)),
+            Some(built) => Ok(self.compare_timings(&built, progress)?.timings),
             None => {
                 let reason = "there is no base: give one with `--base`".into();
                 self.nothing_to_compare(Tier::Paired, reason, false)
@@ -126,6 +127,9 @@ impl Gate<'_> {
             }
         }
         let mut found = self.compare(&mut pairings, options, progress);
+        let versions: BTreeSet<String> =
+            pairings.iter().filter_map(|one| listings.note_on_versions(one)).collect();
+        found.timings.notes.extend(versions);
 
         consider_noise(&mut found.timings, noise.as_ref(), options.policy);
         of_one_side.retain(|finding| finding.effect != VerdictEffect::Ignore);

@@ -155,7 +155,8 @@ pub fn prove(
         reproduce: String::new(),
     };
     let protocols: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
-    // A rule that matches nothing gets a note, as in any comparison.
+    options.policy.check_spelling(&options.policy_path, &protocols, &[]).map_err(GateError::from)?;
+    // A rule for a tier that a proof lacks gets a note, as in any comparison.
     let mut without_rules = gate_options.clone();
     without_rules.policy.rules.clear();
     check_policy(suite, store, &without_rules)?;

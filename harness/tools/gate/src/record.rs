@@ -121,7 +121,10 @@ impl Gate<'_> {
         );
         for found in &mut findings {
             let is_declared = found.is_for_reviewer();
-            let Some(change) = found.change_mut() else { continue };
+            let Some(change) = found.change_mut().filter(|change| change.verdict != FindingVerdict::Passed)
+            else {
+                continue;
+            };
             // One seed does not show in which direction a count has moved.
             change.better = Better::Neither;
             // The file leaves zeros out, so a metric that only one side has is a count that changed like any other.
@@ -305,7 +308,12 @@ pub(crate) fn judge_counts(
     let (judged, found) = judge_values(Tier::Exact, reference, &now, source, known, policy);
     findings.extend(found.into_iter().filter(|finding| !broken.contains(&finding.row)));
     if let Some(before) = base_committed {
-        let judge = |old| judge_values(Tier::Exact, old, reference, ReferenceSource::Base, known, policy).1;
+        let judge = |old| {
+            let (_, mut edited) =
+                judge_values(Tier::Exact, old, reference, ReferenceSource::Base, known, policy);
+            edited.retain(|finding| finding.verdict() != FindingVerdict::Passed);
+            edited
+        };
         // Counts of different scenarios get no verdict, but the reviewer needs both numbers.
         let edited = before.rows().filter(|row| has_task_changed(before, reference, row));
         let tasks = edited.filter_map(|row| Some((row.to_string(), reference.task(row)?.to_string())));

@@ -297,7 +297,7 @@ pub(crate) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
     let policy = &options.policy;
     let path = &options.policy_path;
     let names: Vec<&str> = suite.all().iter().map(|registration| registration.name.as_str()).collect();
-    policy.check_protocols(path, &names)?;
+    policy.check_spelling(path, &names, &[])?;
     let runs = |tier: Tier| options.tiers.contains(&tier) && policy.runs(tier);
     if runs(Tier::Targets) {
         let scenarios = policy.scenarios_named(&policy.targets.scenarios)?;

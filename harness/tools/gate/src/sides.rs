@@ -328,6 +328,11 @@ impl<'a> Checkouts<'a> {
             .and_then(|()| std::fs::copy(&made, &program))
             .map_err(|source| io_error(&program, source))?;
         manifests::write_beside(&program, &manifests)?;
+
+        if side == BASE && !manifests.is_empty() {
+            let changed = self.commits.changed_code().unwrap_or_default();
+            manifests::refuse_shared_library(&program, &manifests, &tree.top, &changed)?;
+        }
         Ok(Some(BuiltSide { made, program, manifests }))
     }
 

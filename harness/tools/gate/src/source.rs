@@ -67,6 +67,10 @@ pub enum SourceError {
         /// The resource that the machine lacks, with the remedy.
         lack: &'static str,
     },
+    /// Both sides would import a library that the change edits from one place.
+    #[error("the change edits `{library}`, but both sides import it from {}; install it for each side with `build` in the \
+        manifest, as docs/guides/other-languages.md shows", path.display())]
+    SharedLibrary { library: String, path: PathBuf },
     /// The build did not produce the expected program.
     #[error("{name} built no {}", program.display())]
     NoProgram {

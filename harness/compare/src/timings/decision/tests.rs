@@ -27,6 +27,7 @@ fn rounds_with(count: u32, head: f64, run_delay: f64) -> Vec<RoundReadings> {
         throughput_per_s: 1e9 / ns,
         response_ns_p50: ns,
         run_delay: Some(run_delay),
+        success_ratio: Some(1.0),
     };
     let round = |number: u32| {
         let noise = f64::from(number * 7 % 11) - 5.0;
@@ -122,13 +123,48 @@ fn all_suspects_share_one_chance_of_a_false_alarm() {
     assert_eq!([1, 4].map(first), [Some(Regressed), Some(Inconclusive)]);
 }
 
+/// Returns rounds of a busy machine, in which each side's times jump by up to a quarter. The head takes `times` as long.
+fn busy_rounds(times: f64) -> Vec<RoundReadings> {
+    let jumps = [1.0, 1.25, 1.05, 1.2, 1.0, 1.1, 1.15];
+    let block = |times: f64| rounds_with(1, times, 0.3)[0][HEAD].clone();
+    let round = |number: usize| vec![block(jumps[number % 7]), block(times * jumps[(3 * number + 1) % 7])];
+    (0..99).map(round).collect()
+}
+
 #[test]
-fn a_machine_that_is_busy_in_either_stage_leaves_only_cpu_time() {
-    for [first, second] in [[0.3, 0.0], [0.0, 0.3]] {
-        let recorded = [rounds_with(6, 1.2, first), rounds_with(24, 1.2, second)];
-        let result = &replay(&quantities(), vec![recorded.concat()], &plan())[0];
-        assert_eq!((verdicts(result), result.was_busy), ([Some(Regressed), None, None], true));
-    }
+fn a_busy_machine_widens_the_tolerance_of_a_response_time_and_excuses_nothing() {
+    let p50 = quantities()[2];
+    let verdicts = [1.0, 1.07, 1.5, 600.0].map(|times| decided(p50, &[busy_rounds(times)]).0);
+    assert_eq!(verdicts, [Passed, Passed, Regressed, Regressed]);
+
+    let result = replay(&quantities(), vec![busy_rounds(1.0)], &plan()).remove(0);
+    assert!(result.widened.keys().eq([&p50.metric, &BlockQuantity::THROUGHPUT.metric]), "{result:?}");
+    assert_eq!(decided(p50, &[rounds_with(99, 1.07, 0.3)]).0, Regressed, "a steady base widens nothing");
+}
+
+#[test]
+fn noise_at_most_doubles_what_is_tolerated() {
+    let tolerance = |of_base: &[f64]| (1e6 * widened_tolerance(0.05, of_base)).round() / 1e6;
+    assert_eq!(tolerance(&[]), 0.05);
+    assert_eq!(tolerance(&[10.0, 12.0, 10.0]), 0.26);
+    assert_eq!(tolerance(&[1.0, 900.0, 1.0]), 1.1);
+}
+
+/// Returns the verdict on the success, if the blocks of base and head have these shares in turn.
+fn verdict_on_success(base: &[f64], head: &[f64]) -> FindingVerdict {
+    let readings = |success: &f64| Readings::of([(BlockQuantity::SUCCESS.metric, *success)]);
+    let pairs = base.iter().cycle().zip(head.iter().cycle()).take(200);
+    let recorded = pairs.map(|(base, head)| vec![readings(base), readings(head)]).collect();
+    decided(BlockQuantity::SUCCESS, &[recorded]).0
+}
+
+#[test]
+fn new_failures_are_a_loss_even_if_most_blocks_have_none() {
+    assert_eq!(verdict_on_success(&[1.0], &[1.0]), Passed);
+    assert_eq!(verdict_on_success(&[1.0], &[0.97, 0.96, 0.99]), Regressed);
+    assert_eq!(verdict_on_success(&[1.0], &[1.0, 1.0, 0.98]), Regressed);
+    assert_eq!(verdict_on_success(&[1.0], &[0.0]), Regressed);
+    assert_eq!(verdict_on_success(&[0.9, 1.0, 0.95], &[0.95, 0.9, 1.0]), Passed);
 }
 
 #[test]

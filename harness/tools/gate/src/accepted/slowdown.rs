@@ -168,7 +168,8 @@ impl Slowdown {
 
     /// Returns whether the finding's value got worse, and the entry has a limit for that value.
     pub(super) fn names(&self, tier: Tier, finding: &Finding) -> bool {
-        percent_worse(finding) > 0.0 && self.limit_of(tier, finding).is_some()
+        let is_tolerated_count = tier != Tier::Paired && finding.verdict() == FindingVerdict::Passed;
+        percent_worse(finding) > 0.0 && !is_tolerated_count && self.limit_of(tier, finding).is_some()
     }
 
     pub(super) fn covers(&self, tier: Tier, finding: &Finding) -> bool {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::output::{OutputFile, OutputFormat, prepare_home, prepare_outputs, render, write};
+use super::output::{OutputFile, OutputFormat, OwedReports, prepare_home, render, reproduce_command, write};
 use crate::error_report;
 use crate::{
     Choice, Ended, GateError, GateOptions, Programs, compare_programs, compare_protocols, hang_report,
@@ -133,8 +133,6 @@ impl Chosen {
 impl Gate {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        // Do this before reading the policy, which can fail too.
-        prepare_outputs(&self.judging.write)?;
         let store = Store::from_environment(&machine::describe().fingerprint);
         let (policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
         let policy = policy.with_shard(self.shard);
@@ -215,9 +213,13 @@ pub(super) fn comparison_scenario() -> Result<Scenario, ScenarioError> {
 }
 
 impl Judging {
-    /// Prepares the output files, and returns the options of a comparison with its policy.
+    /// Returns the files that `--write` names, for a comparison with `base`.
+    pub fn owed_reports(&self, base: Option<String>) -> OwedReports {
+        OwedReports { files: self.write.clone(), base }
+    }
+
+    /// Returns the options of a comparison with its policy.
     pub fn paired_options(&self) -> Result<GateOptions, Failure> {
-        prepare_outputs(&self.write)?;
         let (policy, policy_path) = workspace_policy(&store(), self.policy.as_deref())?;
         Ok(GateOptions {
             tiers: vec![Tier::Paired],
@@ -286,6 +288,8 @@ impl Judging {
         compare: impl FnOnce(&GateOptions, &dyn Fn(&str)) -> Result<Report, GateError>,
     ) -> Result<Report, Failure> {
         let options = self.paired_options()?;
+        let known: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
+        options.policy.check_spelling(&options.policy_path, &known, &[])?;
 
         let mut report = self.judge(step_line, |progress| compare(&options, progress))?;
         let compared = report.findings().filter_map(|one| split_row(&one.row).1);
@@ -366,9 +370,4 @@ impl Judging {
         }
         report.decision().exit_code
     }
-}
-
-/// Returns the command that reproduces this run. It omits `--write`, whose paths are specific to this machine.
-fn reproduce_command() -> String {
-    typed_command(&["--write"])
 }

@@ -5,14 +5,24 @@ use std::str::FromStr;
 
 use clap::ValueEnum;
 use consensus_bench_command::failure::Failure;
-use consensus_bench_compare::verdict::Report;
+use consensus_bench_command::typed_command;
+use consensus_bench_compare::verdict::{Finding, Omission, Report, Scope, SideDescription, Tier, TierReport};
 use consensus_bench_compare::view;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::sharing::shared_text;
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_owned::{Proof, Temporary, remove};
+use consensus_bench_process::exit::EXIT_BASELINE;
+use consensus_bench_process::output::report_error;
 use consensus_bench_report::page::answer_page;
+use consensus_bench_store::git_commit;
 
 use crate::GateError;
+use crate::options::HEAD;
+use crate::run::unbuilt_head;
+
+/// The row of a failure that has ended the whole command.
+const COMMAND_ROW: &str = "the change";
 
 /// The output format of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -53,9 +63,61 @@ pub(super) struct OutputFile {
     pub(super) path: PathBuf,
 }
 
-/// Creates the folders of the output files and removes earlier reports. A bad path is thus found before minutes of
-/// judging, and a failure leaves no outdated verdict behind.
-pub(super) fn prepare_outputs(outputs: &[OutputFile]) -> Result<(), Failure> {
+/// The files that a command has to write, however it ends.
+#[derive(Default)]
+pub struct OwedReports {
+    pub(super) files: Vec<OutputFile>,
+    /// The revision or the operand that the command compares with.
+    pub(super) base: Option<String>,
+}
+
+impl OwedReports {
+    /// Creates the folders of the files and removes earlier reports. A bad path is thus found before minutes of judging, and a
+    /// command that is killed leaves no outdated verdict behind.
+    pub fn clear(&self) -> Result<(), Failure> {
+        clear_files(&self.files)
+    }
+
+    /// Writes the files that the command has not written before it failed.
+    pub fn write_failure(&self, failure: &Failure) {
+        let omission = match failure.code {
+            EXIT_BASELINE => Omission::UnusableBase,
+            EXIT_INTERRUPTED => Omission::Interrupted,
+            _ => Omission::Error,
+        };
+        let findings = vec![Finding::omitted(COMMAND_ROW, omission, &failure.message)];
+        self.write_missing(TierReport { findings, ..TierReport::new(Tier::Safety) });
+    }
+
+    /// Writes the files for a head whose manifest does not build or start.
+    pub fn write_unbuilt_head(&self, failure: &Failure) {
+        self.write_missing(unbuilt_head(Tier::Safety, failure.message.clone()));
+    }
+
+    fn write_missing(&self, tier: TierReport) {
+        let missing: Vec<&OutputFile> = self.files.iter().filter(|file| !file.path.exists()).collect();
+        if missing.is_empty() {
+            return;
+        }
+
+        let base = self.base.clone().map(SideDescription::named);
+        let head = SideDescription { name: HEAD.into(), commit: git_commit() };
+        let report =
+            Report { reproduce: reproduce_command(), ..Report::new(Scope::Gate, base, head, vec![tier]) };
+        let report = report.with_own_commands();
+        for OutputFile { format, path } in missing {
+            write(&report, *format, path).unwrap_or_else(report_error);
+        }
+    }
+}
+
+/// Returns the command that reproduces this run. It omits `--write`, whose paths are specific to this machine.
+pub(super) fn reproduce_command() -> String {
+    typed_command(&["--write"])
+}
+
+/// Creates the folders of the output files, and removes earlier reports.
+pub(super) fn clear_files(outputs: &[OutputFile]) -> Result<(), Failure> {
     let refused = |path: &Path, error| Failure::usage(format!("--write: {}: {error}", path.display()));
     for OutputFile { path, .. } in outputs {
         if let Some(folder) = path.parent() {

@@ -16,7 +16,7 @@ use consensus_bench_process::named_manifests;
 use consensus_bench_process::output::{note, report_error, say};
 use consensus_bench_run::suite::Suite;
 
-use super::output::{OutputFile, OutputFormat, prepare_home, prepare_outputs, render};
+use super::output::{OutputFile, OutputFormat, clear_files, prepare_home, render};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::store;
@@ -56,7 +56,7 @@ impl Prove {
                 "`prove` needs a Rust adapter with its tests; for a manifest use `conformance`, `explore` and `gate --base`",
             ));
         }
-        prepare_outputs(&self.write)?;
+        clear_files(&self.write)?;
         let store = store();
         let (policy, policy_path) = workspace_policy(&store, self.policy.as_deref())?;
         let options = ProveOptions {

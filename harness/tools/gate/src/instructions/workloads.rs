@@ -41,7 +41,7 @@ impl Gate<'_> {
     ) -> Result<TierReport, GateError> {
         let found =
             self.compare(&mut self.pairings_to_count(built)?, &self.options_of(Tier::Instructions), progress);
-        Ok(found.instructions.without_passed())
+        Ok(found.instructions.without_equal())
     }
 
     fn pairings_to_count(&self, built: &BuiltPrograms) -> Result<Vec<Pairing>, GateError> {

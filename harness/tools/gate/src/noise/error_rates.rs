@@ -98,6 +98,7 @@ mod tests {
                 throughput_per_s: 1.0,
                 response_ns_p50: 1.0,
                 run_delay: None,
+                success_ratio: None,
             }
         };
         (0..count)
@@ -140,13 +141,5 @@ mod tests {
             (noise.effects[0].measured - 0.1).abs() < 0.01 && noise.effects[0].detected > 0.95,
             "{noise:?}"
         );
-        let reason = |noise: BenchNoise, tolerance| noise.reason_not_to_block(tolerance);
-        assert!(reason(noise.clone(), 0.05).unwrap().contains("40 windows of 120 rounds"));
-        let enough = BenchNoise { windows: 300, rounds: 200, ..noise };
-        assert_eq!(reason(enough.clone(), 0.05), None);
-        // One window drawn 300 times.
-        assert!(reason(BenchNoise { rounds: 34, ..enough.clone() }, 0.05).is_some());
-        assert!(reason(enough.clone(), 0.04).unwrap().contains("a tolerance of 5 %"));
-        assert!(reason(BenchNoise { windows: 3_000, false_alarms: 1, ..enough }, 0.05).is_some());
     }
 }

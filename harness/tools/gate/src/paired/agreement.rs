@@ -34,6 +34,7 @@ fn recorded(times: f64, spread: f64, random: &mut ChaCha8Rng) -> Vec<NamedBlocks
             throughput_per_s,
             response_ns_p50: ns,
             run_delay,
+            success_ratio: Some(1.0),
         }
     };
     (0..60)
@@ -57,7 +58,9 @@ fn of_comparison(rounds: &[NamedBlocks], policy: &Policy, overrides: RuleOverrid
     let pairing = Pairing { host: Host::Processes, ..Pairing::new([side.clone(), side]) };
     let options = &CompareOptions { overrides, ..CompareOptions::new(policy) };
     let mut found = Findings::default();
-    let timing = pairing.with_listed(&[Benchmark::of(commit())]).timings(options, &mut found).remove(0);
+    let mut timing = pairing.with_listed(&[Benchmark::of(commit())]).timings(options, &mut found).remove(0);
+    // The other callers judge only this quantity, and each further one would raise the bar for significance.
+    timing.spec.quantities.retain(|quantity| quantity.metric == CPU.metric);
     let result = &replay(&timing.spec.quantities, vec![in_order(rounds)], &options.sampling_plan())[0];
     timing.add_findings(&timing.spec.quantities, result, options, &mut found);
     found.timings.findings[0].change().unwrap().clone()

@@ -2,10 +2,9 @@
 
 use crate::noise::Noise;
 use consensus_bench_compare::policy::Policy;
-use consensus_bench_compare::verdict::{Change, FindingVerdict, TierReport, VerdictEffect};
+use consensus_bench_compare::verdict::TierReport;
 
-/// Applies what `calibrate noise` has measured, which never changes whether a regression blocks. An inconclusive
-/// value is only a warning, unless the machine is known to raise no false alarms.
+/// Adds a note on each loss for which `calibrate noise` has counted false alarms. That never changes whether it blocks.
 pub(crate) fn consider_noise(timings: &mut TierReport, noise: Option<&Noise>, policy: &Policy) {
     if noise.is_some_and(|noise| !noise.is_of(&policy.paired)) {
         timings.notes.push(
@@ -14,27 +13,18 @@ pub(crate) fn consider_noise(timings: &mut TierReport, noise: Option<&Noise>, po
                     .into(),
             );
     }
-    for finding in &mut timings.findings {
-        let Some(&Change { verdict, tolerance, .. }) = finding.change() else { continue };
-        let known = noise
-            .filter(|noise| noise.is_of(&policy.paired))
-            .and_then(|noise| noise.of(&finding.row, finding.metric_name()));
-        match (verdict, known) {
-            (FindingVerdict::Inconclusive, Some(known)) if known.reason_not_to_block(tolerance).is_none() => {
-            }
-            (FindingVerdict::Inconclusive, _) => finding.effect = VerdictEffect::Warn,
-            (FindingVerdict::Regressed, Some(known))
-                if known.false_alarms as f64 > policy.paired.significance * known.windows as f64 =>
-            {
-                timings.notes.push(format!(
-                    "{} {}: `calibrate noise` counted {} false alarms in {} comparisons on this machine",
-                    finding.row,
-                    finding.metric_name(),
-                    known.false_alarms,
-                    known.windows
-                ));
-            }
-            _ => {}
+    let Some(noise) = noise.filter(|noise| noise.is_of(&policy.paired)) else { return };
+
+    for loss in timings.findings.iter().filter(|finding| finding.is_loss()) {
+        let Some(known) = noise.of(&loss.row, loss.metric_name()) else { continue };
+        if known.false_alarms as f64 > policy.paired.significance * known.windows as f64 {
+            timings.notes.push(format!(
+                "{} {}: `calibrate noise` counted {} false alarms in {} comparisons on this machine",
+                loss.row,
+                loss.metric_name(),
+                known.false_alarms,
+                known.windows
+            ));
         }
     }
 }
@@ -43,8 +33,7 @@ pub(crate) fn consider_noise(timings: &mut TierReport, noise: Option<&Noise>, po
 mod tests {
     use super::*;
     use crate::noise::{BenchNoise, NOISE_SCHEMA_VERSION};
-    use consensus_bench_compare::verdict::Finding;
-    use consensus_bench_compare::verdict::{Fact, Tier};
+    use consensus_bench_compare::verdict::{Change, Fact, Finding, FindingVerdict, Tier, VerdictEffect};
     use consensus_bench_data::metric::CPU_NS_PER_COMMIT;
 
     /// Returns the effect of a blocking finding and the number of notes, on a machine with this many false alarms.
@@ -80,13 +69,10 @@ mod tests {
 
     #[test]
     fn measured_noise_never_keeps_a_regression_from_blocking() {
-        use VerdictEffect::{Block, Warn};
+        use VerdictEffect::Block;
         let machines = [None, Some(0), Some(3), Some(39)];
         let regressed = machines.map(|alarms| considered(FindingVerdict::Regressed, alarms));
         assert_eq!(regressed, [(Block, 0), (Block, 0), (Block, 0), (Block, 1)]);
-        assert_eq!(
-            machines.map(|alarms| considered(FindingVerdict::Inconclusive, alarms).0),
-            [Warn, Block, Warn, Warn]
-        );
+        assert_eq!(machines.map(|alarms| considered(FindingVerdict::Inconclusive, alarms).0), [Block; 4]);
     }
 }

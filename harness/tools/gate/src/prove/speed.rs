@@ -44,7 +44,7 @@ impl Gate<'_> {
             }
             found.timings.findings.extend(closer.iter().filter(|one| one.change().is_none()).cloned());
         }
-        self.end_tier(found.tier_of_timings(&self.options.policy));
+        self.end_tier(found.timings);
         Ok(())
     }
 }
