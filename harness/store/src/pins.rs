@@ -13,26 +13,16 @@ use consensus_bench_data::files::digest_of_file;
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_owned::Temporary;
 use consensus_bench_process::named_manifests::{self, NamedManifest};
-use serde::{Deserialize, Serialize};
 use walkdir::{DirEntry, WalkDir};
 
 use super::baselines::file_name;
+use super::pin_record::{Pin, Started};
 use super::programs::{ProgramCopy, ProgramRecord, verify_digest};
 use super::{ProgramError, Store};
 
 /// The limits of a manifest's folder. A larger one is more likely a home folder than a project.
 const MAX_FILES: usize = 10_000;
 const MAX_BYTES: u64 = 500_000_000;
-
-/// The way in which a program learns what to start.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Started {
-    /// A server, whose program this environment variable names.
-    Server(String),
-    /// The manifest of the protocol with this name.
-    Manifest(String),
-}
 
 /// The files that a protocol runs, besides the suite's program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,19 +33,6 @@ pub struct StartedFiles {
     pub entry: PathBuf,
     /// The absolute paths of further files that are known to run, wherever they are.
     pub others: BTreeSet<PathBuf>,
-}
-
-/// The record of [`StartedFiles`] in a baseline.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Pin {
-    started: Started,
-    entry: PathBuf,
-    /// The digest of the archive.
-    pub(super) archive: String,
-    /// The files that are known to run and lie in the entry's folder, relative to it.
-    inside: BTreeSet<PathBuf>,
-    /// The digests of those that lie elsewhere.
-    outside: BTreeMap<PathBuf, String>,
 }
 
 impl Store {

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::baselines::file_name;
-use super::pins::Pin;
+use super::pin_record::Pin;
 use super::strip::{Stripped, Symbols};
 use super::{BaselineEntry, BaselineLocation, Store};
 use consensus_bench_data::files::{Document, FileError, digest_of_file, write_atomically};

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use super::baselines::{file_name, write_row};
-use super::pins::{Pin, StartedFiles};
+use super::pin_record::Pin;
+use super::pins::StartedFiles;
 use super::programs::{ProgramCopy, ProgramRecord};
 use super::{ProgramError, Store, StoreError, check_name, folder_error};
 use consensus_bench_data::escape::printable;
