@@ -63,17 +63,7 @@ pub(crate) fn fault_cycle(trace: &[RequestEnd], marks: &FaultMarks, periods: &Cy
     let outage = cycle.longest_gap();
     let rate_before_per_s = cycle.acks_in(marks.calm_ns, marks.fault_ns) as f64 * 1e9
         / (marks.fault_ns - marks.calm_ns).max(1) as f64;
-
-    // A leader may still answer while its fault is being injected, and such an answer does not end the outage that follows.
-    let is_before_outage = |&at: &u64| {
-        at <= outage.start
-            && cycle.first_ack(periods.held_ns, marks.tolerated).is_none_or(|next| next >= outage.end)
-    };
-    let first_ack = match cycle.first_ack(since, marks.tolerated) {
-        Some(at) if is_before_outage(&at) => Some(outage.end).filter(|&end| end < marks.watched_ns),
-        first_ack => first_ack,
-    };
-
+    let first_ack = cycle.first_commit(periods);
     let recovered = first_ack.and_then(|first| cycle.recovered_at(first, rate_before_per_s));
     FaultCycle {
         replicas: marks.replicas.clone(),
@@ -179,12 +169,29 @@ impl<'a> CycleTrace<'a> {
         ended.map(|one| one.ended_ns).filter(|&at| at < self.marks.watched_ns).min()
     }
 
+    /// Returns the time of the first commit after an event. A leader may still answer while its fault is being injected, and such
+    /// an answer does not count if a silence follows that outlasts the injection.
+    fn first_commit(&self, periods: &CyclePeriods) -> Option<u64> {
+        let tolerated = self.marks.tolerated;
+        let first = self.first_ack(periods.since_ns, tolerated)?;
+        let Some(after_injection) = self.first_ack(periods.held_ns, tolerated) else {
+            return Some(first).filter(|&at| at >= periods.held_ns);
+        };
+
+        let silence = self.longest_gap_in(periods.since_ns..after_injection);
+        Some(if first <= silence.start && silence.end > periods.held_ns { silence.end } else { first })
+    }
+
     /// Returns the longest period without an acknowledgement between the fault and the end of the observation.
     fn longest_gap(&self) -> Range<u64> {
-        let from = self.acks.partition_point(|&at| at < self.marks.fault_ns);
-        let mut last = self.marks.fault_ns;
+        self.longest_gap_in(self.marks.fault_ns..self.marks.watched_ns)
+    }
+
+    fn longest_gap_in(&self, time: Range<u64>) -> Range<u64> {
+        let [from, to] = [time.start, time.end].map(|edge| self.acks.partition_point(|&at| at < edge));
+        let mut last = time.start;
         let mut longest = last..last;
-        for &at in self.acks[from..].iter().chain([&self.marks.watched_ns]) {
+        for &at in self.acks[from..to].iter().chain([&time.end]) {
             if at - last > longest.end - longest.start {
                 longest = last..at;
             }
@@ -367,17 +374,20 @@ mod tests {
 
     #[test]
     fn an_answer_while_the_fault_is_injected_is_not_the_first_commit() {
-        let first_commit_ns = |outage| {
-            let periods = CyclePeriods {
-                since_ns: 2_000 * MS,
-                held_ns: 2_005 * MS,
-                during: Vec::new(),
-                in_force: Vec::new(),
-            };
-            fault_cycle(&trace(outage), &marks(true), &periods).first_commit_ns
+        let periods = CyclePeriods {
+            since_ns: 2_000 * MS,
+            held_ns: 2_005 * MS,
+            during: Vec::new(),
+            in_force: Vec::new(),
         };
+        let first_commit_ns = |outage| fault_cycle(&trace(outage), &marks(true), &periods).first_commit_ns;
         assert_eq!(first_commit_ns(2_003..2_300), Some(300 * MS + MS / 2));
         assert_eq!(first_commit_ns(2_500..2_800), Some(MS), "that outage came after further commits");
+
+        let mut twice = trace(2_003..2_300);
+        twice.retain(|one| !(3_000 * MS..3_500 * MS).contains(&one.ended_ns));
+        let cycle = fault_cycle(&twice, &marks(true), &periods);
+        assert_eq!(cycle.first_commit_ns, Some(300 * MS + MS / 2), "a longer outage follows");
     }
 
     #[test]
