@@ -67,8 +67,8 @@ fn simulated(plan: &mut Plan) {
 
     // Ageing has its own life, because work blurs a pause. Its work is a computation, whose time is the machine's.
     let ageing_percent = plan.parameters.get(AGEING);
-    let ageing = Experiment::new(plan.site, "ageing", life(COMMANDS, PATIENT_TIMEOUT_MS))
-        .planting([(WORK, 50.0), (AGEING, ageing_percent), (YOUNG_COMMANDS, COMMANDS / 2.0)])
+    let ageing = Experiment::new(plan.site, "ageing", life(LENGTH, PATIENT_TIMEOUT_MS))
+        .planting([(WORK, 50.0), (AGEING, ageing_percent), (YOUNG_COMMANDS, LENGTH / 2.0)])
         .expecting([value(AGEING_FACTOR, 1.0 + ageing_percent / 100.0)]);
     plan.add(ageing);
 

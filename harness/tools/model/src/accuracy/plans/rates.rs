@@ -89,9 +89,11 @@ pub(super) fn stress(plan: &mut Plan) {
     // A second at twice the capacity leaves a second's work, of which half is done in each second at half the capacity.
     let overload = phase("stress", 2.0 * capacity_per_s, 1.0);
     let recovery = phase("recovery", capacity_per_s / 2.0, 3.0);
+    // Recovery is a p99 within a tenth of the usual one, and a late wake-up of the machine must stay below that.
+    let delay_us = plan.parameters.get(DELAY).max(50_000.0);
     let recovering =
         Experiment::new(plan.site, "recovery", format!("{keys}phase = [{calm}, {overload}, {recovery}]\n"))
-            .planting([(SERVICE, service_us), (DELAY, plan.parameters.get(DELAY))])
+            .planting([(SERVICE, service_us), (DELAY, delay_us)])
             .expecting([value(RECOVERY_NS, 2e9)]);
     plan.add(recovering);
 }
