@@ -51,27 +51,23 @@ pub fn judge_values(
             ReferenceSource::Base => Finding::new(row, of_base, effect),
         }
     };
-    for row in old.rows().filter(|row| new.row(row).is_none()) {
+    for row in old.rows_beyond(new) {
         findings.push(of_row(row, Drift::Row, Fact::Removal, [ROW_IS_GONE, "removes it"]));
     }
     for row in new.rows() {
         let is_new = Fact::Omitted(Omission::New);
-        let Some(values) = old.row(row) else {
+        if old.row(row).is_none() {
             findings.push(of_row(row, Drift::Row, is_new, ["this row is not committed", "adds it"]));
             continue;
-        };
+        }
         // Counts of different work are not comparable.
         if has_task_changed(old, new, row) {
             let words = ["its scenario has changed, so its counts are not compared", "commits the new ones"];
             findings.push(of_row(row, Drift::Scenario, is_new, words));
             continue;
         }
-        let added = new
-            .row(row)
-            .into_iter()
-            .flat_map(|all| all.keys())
-            .filter(|metric| !values.contains_key(*metric));
-        for metric in values.keys().chain(added) {
+
+        for (metric, [base, head]) in old.beside(new, row) {
             let ruling = policy.ruling(tier, row, metric);
             let UnitAndDirection { unit, better } = known(row, metric)
                 .unwrap_or(UnitAndDirection { unit: String::new(), better: Better::Neither });
@@ -79,8 +75,8 @@ pub fn judge_values(
             let change = Change {
                 unit,
                 better,
-                base: old.get(row, metric),
-                head: new.get(row, metric),
+                base,
+                head,
                 tolerance: rule.tolerance,
                 owner: ruling.owner,
                 ..Change::of(&Key::parse(metric))

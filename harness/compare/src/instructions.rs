@@ -5,6 +5,7 @@
 //! Instructions show neither waiting, cache effects nor real cryptography, so equal instructions shorten a
 //! timing and never replace it.
 
+mod counting;
 mod kept;
 mod row;
 mod runs;
@@ -20,6 +21,7 @@ use consensus_bench_callgrind::{Executed, NO_SYMBOLS, NO_VALGRIND, valgrind_vers
 use consensus_bench_load::quantity::in_unit;
 use consensus_bench_run::workloads::PLAIN_SEED;
 
+pub use self::counting::{CountFiles, CountedPart};
 use self::row::CountedRow;
 use self::runs::Runs;
 use crate::findings::{Findings, fact_of, status_after_skipping};

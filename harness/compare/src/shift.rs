@@ -1,9 +1,7 @@
 //! Derives a verdict from pairs of blocks. These are pure functions over numbers.
 
 use consensus_bench_data::results::Better;
-use consensus_bench_stats::{
-    Mean, bootstrap_interval, hodges_lehmann, hodges_lehmann_interval, log_ratios, signed_rank_p,
-};
+use consensus_bench_stats::{Mean, PairedShift, bootstrap_interval, hodges_lehmann, signed_rank_p};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -113,32 +111,10 @@ pub fn is_change(judged: &Judgement) -> bool {
     matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
 }
 
-/// The change from the first to the second value of some pairs, on a logarithmic scale.
-pub struct LogShift {
-    /// The logarithms of the pairs' ratios.
-    pub logs: Vec<f64>,
-    /// Their Hodges-Lehmann estimate.
-    pub estimate: f64,
-    /// The interval of the signed-rank test, or `None` with fewer than [`MIN_PAIRS`] pairs.
-    pub interval: Option<(f64, f64)>,
-    /// The two-sided p-value of that test.
-    pub p: f64,
-}
-
-impl LogShift {
-    /// Estimates the change. Returns `None` without a pair of positive values.
-    pub fn new(pairs: &[(f64, f64)]) -> Option<LogShift> {
-        let logs = log_ratios(pairs);
-        let estimate = hodges_lehmann(&logs)?;
-        let interval = hodges_lehmann_interval(&logs);
-        Some(LogShift { estimate, interval, p: signed_rank_p(&logs), logs })
-    }
-}
-
 /// Returns the shift from the first to the second value of the pairs, with an unadjusted p-value. Returns `None` with
 /// fewer than two pairs of positive values.
 pub fn shift_of(pairs: &[(f64, f64)], seed: u64) -> Option<Shift> {
-    let LogShift { logs, estimate, interval, p } = LogShift::new(pairs)?;
+    let PairedShift { logs, estimate, interval, p } = PairedShift::new(pairs)?;
     // Of the ratio, because the bootstrap widens positive estimates on a logarithmic scale.
     let of_drawn = |drawn: &[&f64]| {
         let drawn: Vec<f64> = drawn.iter().copied().copied().collect();

@@ -132,6 +132,24 @@ impl ExactValues {
             .flat_map(|(row, metrics)| metrics.keys().map(move |metric| (row.as_str(), metric.as_str())))
     }
 
+    /// Returns each metric of a row with its value here and in `other`. Those that only `other` has come last.
+    pub fn beside<'a>(
+        &'a self,
+        other: &'a ExactValues,
+        row: &'a str,
+    ) -> impl Iterator<Item = (&'a str, [Option<f64>; 2])> {
+        let names = |values: &'a ExactValues| values.row(row).into_iter().flat_map(BTreeMap::keys);
+        let added = names(other).filter(move |name| self.get(row, name).is_none());
+        names(self)
+            .chain(added)
+            .map(move |name| (name.as_str(), [self, other].map(|values| values.get(row, name))))
+    }
+
+    /// Returns the names of the rows that `other` lacks.
+    pub fn rows_beyond<'a>(&'a self, other: &'a ExactValues) -> impl Iterator<Item = &'a str> {
+        self.rows().filter(|row| other.row(row).is_none())
+    }
+
     /// Returns the names of all rows, in order.
     pub fn rows(&self) -> impl Iterator<Item = &str> {
         self.rows.keys().map(String::as_str)

@@ -18,7 +18,7 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, order};
+use consensus_bench_stats::{PairedShift, hodges_lehmann, hodges_lehmann_interval, order};
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
 use criterion::measurement::WallTime;
@@ -244,10 +244,7 @@ fn format_table(rows: &[OverheadRow], clients: usize) -> String {
 
 /// Formats the ratio of the adapter's time to the bare program's, with the confidence interval of the signed-rank test.
 fn format_ratio(pairs: &[(f64, f64)]) -> Option<String> {
-    let logs = log_ratios(pairs);
-    let ratio = hodges_lehmann(&logs)?;
-    let (lower, upper) = hodges_lehmann_interval(&logs)?;
-    let [ratio, lower, upper] = [ratio, lower, upper].map(|log| quantity::count(log.exp()));
+    let [ratio, lower, upper] = PairedShift::new(pairs)?.ratio()?.map(quantity::count);
     Some(format!("{ratio} [{lower} to {upper}]"))
 }
 

@@ -86,11 +86,6 @@ fn medians_of_cycles() {
 #[test]
 fn ratios_of_pairs() {
     for count in [6, 12, 30] {
-        assert_covers(&format!("geometric mean of {count} ratios"), 1.0, |random, seed| {
-            let pairs: Vec<_> =
-                log_normal(random, 0.2, count).into_iter().map(|ratio| (1.0, ratio)).collect();
-            paired_ratio(&pairs, 200, seed).map(|found| (found.lower, found.upper)).unwrap()
-        });
         assert_covers(&format!("shift of {count} pairs"), 0.0, |random, _| {
             hodges_lehmann_interval(&(0..count).map(|_| normal(random)).collect::<Vec<_>>()).unwrap()
         });

@@ -2,7 +2,7 @@
 
 use super::bootstrap::INTERVAL_LEVEL;
 use super::median::median;
-use super::paired::{MAX_EXACT_DIFFERENCES, rank_sum_counts};
+use super::signed_rank::{MAX_EXACT_DIFFERENCES, rank_sum_counts};
 
 /// The normal quantile for a two-sided interval at [`INTERVAL_LEVEL`].
 const Z_95: f64 = 1.959_963_985;
@@ -57,7 +57,7 @@ mod tests {
     use rand::{Rng, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
-    use super::super::paired::signed_rank_p;
+    use super::super::signed_rank::signed_rank_p;
     use super::*;
 
     #[test]

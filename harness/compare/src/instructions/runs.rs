@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use crate::counts::side::{END_OF_WORKLOAD, SURVEY_TIMEOUT};
 use crate::request::{ChildRequest, WorkloadsRequest};
 use crate::sides::{BASE, ComparisonError, HEAD, SideSetup, on_all_cores};
-use consensus_bench_callgrind::{Executed, NO_SYMBOLS, command};
+use consensus_bench_callgrind::{Executed, NO_SYMBOLS};
 use consensus_bench_load::machine::allowed_cores;
-use consensus_bench_owned::Temporary;
-use consensus_bench_process::child::{ChildError, ask_within};
+use consensus_bench_process::child::ChildError;
 use consensus_bench_run::workloads::{METERED_FUNCTION, PLAIN_SEED, Workload};
 use protocol_core::locked;
 
+use super::counting::CountedPart;
 use super::kept::KeptCounts;
 
+const WORKLOAD: CountedPart = CountedPart { function: METERED_FUNCTION, forks_after: Some(END_OF_WORKLOAD) };
 /// Starting callgrind takes as long as this many runs.
 const RUNS_PER_START: usize = 8;
 
@@ -49,7 +49,7 @@ pub(super) struct Runs {
 impl Runs {
     /// Prepares the runs of two programs.
     pub(super) fn new(programs: [&Path; 2], valgrind: &str) -> Runs {
-        let tool = format!("{valgrind} {:?}", callgrind_for("".as_ref(), "".as_ref()));
+        let tool = format!("{valgrind} {:?}", WORKLOAD.command("".as_ref(), "".as_ref()));
         let home = consensus_bench_command::store().home;
         Runs {
             kept: programs.map(|program| KeptCounts::of(&home, program, &tool)),
@@ -65,8 +65,10 @@ impl Runs {
     /// Counts the runs that are neither counted nor kept.
     pub(super) fn add(&self, runs: &[Run<'_>]) -> Result<(), ComparisonError> {
         let is_known = |run: &Run<'_>| {
-            let kept = || self.kept_for(run)?.get(&run.description());
-            self.get(run).is_some() || kept().is_some_and(|file| self.remember(run, &file).is_some())
+            let kept = || {
+                WORKLOAD.parse(&self.kept_for(run)?.get(&run.description())?).filter(|kept| kept.total > 0)
+            };
+            self.get(run).is_some() || kept().map(|executed| self.remember(run, executed)).is_some()
         };
         let missing: Vec<Run<'_>> = runs.iter().filter(|run| !is_known(run)).copied().collect();
         let batches = self.batches(&missing);
@@ -82,11 +84,8 @@ impl Runs {
         matches!(run.workload, Workload::Path(_)).then(|| &self.kept[run.side])
     }
 
-    fn remember(&self, run: &Run<'_>, file: &[u8]) -> Option<()> {
-        let executed =
-            Executed::parse(&String::from_utf8_lossy(file), METERED_FUNCTION).filter(|run| run.total > 0)?;
+    fn remember(&self, run: &Run<'_>, executed: Executed) {
         locked(&self.executed).insert((run.side, run.description()), Arc::new(executed));
-        Some(())
     }
 
     /// Divides runs among the processes of callgrind.
@@ -106,38 +105,25 @@ impl Runs {
 
     /// Counts runs of one side in one process of callgrind.
     fn count(&self, runs: &[Run<'_>]) -> Result<(), ChildError> {
-        let Run { side, setup, .. } = runs[0];
-        let program = &setup.program;
-        let failed = |reason: String| ChildError::Failed { program: program.clone(), reason };
-        let folder = Temporary::folder().map_err(|error| failed(error.to_string()))?;
-        let file = folder.path().join("counts");
-        let callgrind = callgrind_for(program, &file.with_extension("%p"));
+        let program = &runs[0].setup.program;
         let request =
             ChildRequest::Warmed { runs: runs.iter().map(|run| (run.request(), run.seed)).collect() };
-        let extensions: Vec<u32> = ask_within(callgrind, program, &request, SURVEY_TIMEOUT)?;
-        for (run, extension) in runs.iter().zip(extensions) {
-            let counts = std::fs::read(file.with_extension(extension.to_string())).map_err(|error| {
-                failed(format!(
-                    "no counts were written ({error}); if it is a script, name its binary instead"
-                ))
-            })?;
-            match self.remember(run, &counts) {
-                Some(()) => self.kept_for(run).iter().for_each(|kept| kept.keep(&run.description(), &counts)),
-                None if Executed::parse(&String::from_utf8_lossy(&counts), METERED_FUNCTION).is_none() => {
-                    return Err(failed(format!(
-                        "callgrind could not write all of its counts to {}",
-                        folder.path().display()
-                    )));
+        let (processes, files) = WORKLOAD.ask::<Vec<u32>>(program, &request, SURVEY_TIMEOUT)?;
+
+        for (run, process) in runs.iter().zip(processes) {
+            let (executed, file) = files.read(Some(process))?;
+            match executed.total {
+                0 if run.seed == PLAIN_SEED => {
+                    return Err(ChildError::Failed { program: program.clone(), reason: NO_SYMBOLS.into() });
                 }
-                None if run.seed == PLAIN_SEED => return Err(failed(NO_SYMBOLS.into())),
                 // The judge reports a seed under which the workload fails before it is measured.
-                None => _ = locked(&self.executed).insert((side, run.description()), Arc::default()),
+                0 => self.remember(run, Executed::default()),
+                _ => {
+                    self.kept_for(run).iter().for_each(|kept| kept.keep(&run.description(), &file));
+                    self.remember(run, executed);
+                }
             }
         }
         Ok(())
     }
-}
-
-fn callgrind_for(program: &Path, file: &Path) -> Command {
-    command(program, METERED_FUNCTION, file, &[format!("--zero-before=*{END_OF_WORKLOAD}*")])
 }

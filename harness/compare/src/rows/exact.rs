@@ -61,29 +61,30 @@ impl ExactComparison {
 
 /// Compares values for equality.
 pub fn compare_exact(old: &ExactValues, new: &ExactValues) -> ExactComparison {
-    let only = |these: &ExactValues, others: &ExactValues| -> Vec<String> {
-        these.rows().filter(|row| others.row(row).is_none()).map(Into::into).collect()
+    let mut found = ExactComparison {
+        rows_gone: old.rows_beyond(new).map(Into::into).collect(),
+        rows_new: new.rows_beyond(old).map(Into::into).collect(),
+        ..ExactComparison::default()
     };
-    let mut found =
-        ExactComparison { rows_gone: only(old, new), rows_new: only(new, old), ..ExactComparison::default() };
-    for row in old.rows() {
-        let (Some(before), Some(now)) = (old.row(row), new.row(row)) else { continue };
-        for (metric, &old) in before {
-            match now.get(metric) {
-                None => found.gone.push(format!("{row}: {metric}")),
-                Some(&new) => {
+
+    for row in old.rows().filter(|row| new.row(row).is_some()) {
+        for (metric, values) in old.beside(new, row) {
+            match values {
+                [_, None] => found.gone.push(format!("{row}: {metric}")),
+                [None, _] => found.new.push(format!("{row}: {metric}")),
+                [Some(old), Some(new)] => {
                     found.compared += 1;
-                    if old != new {
-                        let row = row.to_string();
-                        let metric = metric.clone();
-                        let ratio = stats::ratio(old, new);
-                        found.changed.push(ExactChange { row, metric, old, new, ratio });
-                    }
+                    let change = || ExactChange {
+                        row: row.into(),
+                        metric: metric.into(),
+                        old,
+                        new,
+                        ratio: stats::ratio(old, new),
+                    };
+                    found.changed.extend((old != new).then(change));
                 }
             }
         }
-        let unknown = now.keys().filter(|metric| !before.contains_key(*metric));
-        found.new.extend(unknown.map(|metric| format!("{row}: {metric}")));
     }
     found
 }

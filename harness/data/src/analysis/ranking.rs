@@ -22,8 +22,6 @@ pub const UNEQUAL_TIMEOUTS: &str = "its election time-outs differ from the other
 /// The reason why a row's throughput in fixed work is not ranked.
 const OTHER_ORDER: &str = "its rank depends on the number of requests in flight";
 
-const RESAMPLES: usize = 1_000;
-
 /// Ranges of fewer observations are widened, because two ranges of three observations from the same distribution are
 /// disjoint in one case out of ten.
 const MIN_RANGE_OBSERVATIONS: u64 = 4;
@@ -164,7 +162,7 @@ fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
         Better::Higher => b.metric.value.total_cmp(&a.metric.value),
         _ => a.metric.value.total_cmp(&b.metric.value),
     });
-    let (places, basis) = assign_places(&entries, group.scenario().seed);
+    let (places, basis) = assign_places(&entries);
     Some(Ranking {
         scenario: group.scenario().name.clone(),
         network: group.network(),
@@ -182,10 +180,10 @@ fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
 
 /// Assigns places to sorted entries. A new place begins only where every earlier row differs from every later row, so
 /// overlapping rows are never ordered.
-fn assign_places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
+fn assign_places(entries: &[Entry]) -> (Vec<Place>, Basis) {
     let mut basis = Basis::Paired;
     let mut compared = |a: &Entry, b: &Entry| {
-        let compared = compare(a, b, seed);
+        let compared = compare(a, b);
         basis = basis.max(compared.basis);
         compared
     };
@@ -226,8 +224,8 @@ struct Comparison {
     basis: Basis,
 }
 
-fn compare(better: &Entry, other: &Entry, seed: u64) -> Comparison {
-    let found = compare_by_blocks(better, other, seed).or_else(|| compare_by_intervals(better, other));
+fn compare(better: &Entry, other: &Entry) -> Comparison {
+    let found = compare_by_blocks(better, other).or_else(|| compare_by_intervals(better, other));
     let found = found.unwrap_or_else(|| Comparison {
         tied: false,
         ratio: stats::ratio(better.metric.value, other.metric.value).map(|value| Ratio {
@@ -243,23 +241,17 @@ fn compare(better: &Entry, other: &Entry, seed: u64) -> Comparison {
     Comparison { tied: found.tied || is_unconfirmed || prints_alike(&better.metric, &other.metric), ..found }
 }
 
-fn compare_by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Comparison> {
+fn compare_by_blocks(better: &Entry, other: &Entry) -> Option<Comparison> {
     // Blocks include the machine's stalls. A latency outside stalls has a different name, so it is never paired.
     let pairs = blocks::pairs(better.row, other.row, &better.metric.key)?;
-    let found = stats::paired_ratio(&pairs, RESAMPLES, seed)?;
-    // The order comes from the totals. If the blocks show the opposite order, the rows count as tied.
-    let opposite = match better.metric.better {
-        Better::Higher => found.lower > 1.0,
-        _ => found.upper < 1.0,
-    };
+    let shift = stats::PairedShift::new(&pairs)?;
+    let [value, lower, upper] = shift.ratio()?;
+
+    // The order comes from the totals. Unless the blocks confirm it, the rows count as tied.
+    let is_confirmed = if better.metric.better == Better::Higher { upper < 1.0 } else { lower > 1.0 };
     Some(Comparison {
-        tied: found.tie || opposite,
-        ratio: Some(Ratio {
-            value: found.ratio,
-            lower: Some(found.lower),
-            upper: Some(found.upper),
-            p: Some(found.p),
-        }),
+        tied: !is_confirmed,
+        ratio: Some(Ratio { value, lower: Some(lower), upper: Some(upper), p: Some(shift.p) }),
         basis: Basis::Paired,
     })
 }

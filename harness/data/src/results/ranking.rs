@@ -81,7 +81,7 @@ pub struct Place {
 /// The ratio of two rows' values.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Ratio {
-    /// The geometric mean of the blocks' ratios for paired rows, and otherwise the ratio of the values.
+    /// The Hodges-Lehmann estimate of the blocks' ratios for paired rows, and otherwise the ratio of the values.
     pub value: f64,
     /// The lower end of the ratio's 95 % interval. For unpaired rows, it is the lowest ratio that their two intervals
     /// allow.

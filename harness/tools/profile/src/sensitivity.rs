@@ -11,7 +11,7 @@ use consensus_bench_load::ledger::Times;
 use consensus_bench_run::ClosedStage;
 use consensus_bench_run::block::{BlockShape, MeasuredBlock, measure_closed, require_safe};
 use consensus_bench_run::job::Job;
-use consensus_bench_stats::bootstrap_interval;
+use consensus_bench_stats::{bootstrap_interval, order};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -70,11 +70,12 @@ impl Sensitivity {
                 let p99_ns = block.requests.response.quantile(0.99);
                 Ok(cpu_ns_per_commit.map(|cpu| [cpu, block.throughput_per_s().recip(), p99_ns]))
             };
-            // Alternate the order, so that drift affects both kinds of round equally.
-            let first = round(pair % 2 == 0)?;
-            let second = round(pair % 2 == 1)?;
-            let Some((with, without)) = first.zip(second) else { return Ok(None) };
-            let (with, without) = if pair % 2 == 0 { (with, without) } else { (without, with) };
+            let mut sides = [None, None];
+            for side in order(sides.len(), pair, job.scenario.seed) {
+                sides[side] = round(side == 1)?;
+            }
+
+            let [Some(without), Some(with)] = sides else { return Ok(None) };
             let [cpu, time, p99] = std::array::from_fn(|of| (with[of] / without[of]).ln());
             ratios.push(LogRatios { cpu, time, p99 });
         }

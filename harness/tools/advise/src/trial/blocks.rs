@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_compare::shift::{FindingVerdict, LogShift, MIN_PAIRS};
+use consensus_bench_compare::shift::{FindingVerdict, MIN_PAIRS};
 use consensus_bench_compare::sides::{BASE, HEAD};
 use consensus_bench_compare::timings::{BlockQuantity, Readings, SamplingPlan, SamplingPolicy, decide_fresh};
 use consensus_bench_data::metric;
 use consensus_bench_data::results::Effect;
-use consensus_bench_stats::median;
+use consensus_bench_stats::{PairedShift, median};
 
 use super::reasons::count_alike;
 use super::{P99Target, Sample, SideBySide, Trial, TrialVerdict};
@@ -65,7 +65,7 @@ impl Blocks {
             verdict: TrialVerdict::Undecided,
             effect: effects.iter().find(|effect| effect.metric == goal).cloned(),
             effects,
-            p: LogShift::new(&metric_pairs(goal, &counted)).map_or(1.0, |shift| shift.p),
+            p: PairedShift::new(&metric_pairs(goal, &counted)).map_or(1.0, |shift| shift.p),
             rounds: self.rounds.len(),
             failed: self.failed,
             disturbed: self.disturbances(),
@@ -107,15 +107,9 @@ fn metric_pairs(metric: &str, rounds: &[&BlockPair]) -> Vec<(f64, f64)> {
 /// Returns the change's effect on a metric: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios, with
 /// the interval of the signed-rank test.
 fn effect_on(metric: &str, rounds: &[&BlockPair], basis: impl Fn(usize) -> String) -> Option<Effect> {
-    let LogShift { logs, estimate, interval, .. } = LogShift::new(&metric_pairs(metric, rounds))?;
-    let (lower, upper) = interval?;
-    Some(Effect {
-        metric: metric.into(),
-        ratio: estimate.exp(),
-        lower: lower.exp(),
-        upper: upper.exp(),
-        basis: basis(logs.len()),
-    })
+    let shift = PairedShift::new(&metric_pairs(metric, rounds))?;
+    let [ratio, lower, upper] = shift.ratio()?;
+    Some(Effect { metric: metric.into(), ratio, lower, upper, basis: basis(shift.logs.len()) })
 }
 
 /// Returns the verdict on a metric, from its values without and with the change. The change was chosen before its trial,

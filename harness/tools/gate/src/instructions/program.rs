@@ -4,14 +4,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_callgrind::{self as callgrind, Executed, NO_SYMBOLS};
-use consensus_bench_compare::instructions::STARTS_THREADS;
+use consensus_bench_callgrind::NO_SYMBOLS;
+use consensus_bench_compare::instructions::{CountedPart, STARTS_THREADS};
 use consensus_bench_compare::request::{ChildRequest, CountRequest};
 use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::machine::live_threads;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_owned::Temporary;
-use consensus_bench_process::child::{ChildError, QUICK, ask, ask_within};
+use consensus_bench_process::child::{ChildError, QUICK, ask};
 use consensus_bench_run::runner::RunError;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_run::{COUNTED_FUNCTION, CountedCommits, count_commits};
@@ -196,21 +195,17 @@ fn count_once(
         source_folder: program.into(),
         reason,
     };
-    let folder = Temporary::folder().map_err(|error| failed(error.to_string()))?;
-    let file = folder.path().join("counts");
-    let command = callgrind::command(program, COUNTED_FUNCTION, &file, &[]);
-    let answer =
-        ask_within(command, program, &ChildRequest::Count(work.clone()), COUNT_TIMEOUT).map_err(|error| {
-            match error {
-                ChildError::Unsafe { reason } => InstructionsError::Unsafe { reason },
-                error => failed(error.reason()),
-            }
-        })?;
+    let of_child = |error| match error {
+        ChildError::Unsafe { reason } => InstructionsError::Unsafe { reason },
+        error => failed(error.reason()),
+    };
+
+    let commits = CountedPart { function: COUNTED_FUNCTION, forks_after: None };
+    let (answer, files) =
+        commits.ask(program, &ChildRequest::Count(work.clone()), COUNT_TIMEOUT).map_err(of_child)?;
     let CountResponse::Counted(counted) = answer else { return Ok(None) };
-    let text = std::fs::read_to_string(&file).map_err(|error| failed(error.to_string()))?;
-    match Executed::parse(&text, COUNTED_FUNCTION).map(|run| run.total) {
-        None => Err(failed(format!("callgrind could not write all of {}", file.display()))),
-        Some(0) => Err(failed(NO_SYMBOLS.into())),
-        Some(instructions) => Ok(Some((instructions, counted))),
+    match files.read(None).map_err(of_child)?.0.total {
+        0 => Err(failed(NO_SYMBOLS.into())),
+        instructions => Ok(Some((instructions, counted))),
     }
 }
