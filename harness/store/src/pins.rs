@@ -124,7 +124,7 @@ impl Store {
         let mut names = pin.inside.clone();
         names.extend(pin.entry.file_name().map(PathBuf::from));
         if matches!(pin.started, Started::Manifest(_)) {
-            names.extend(self.files_below(folder)?);
+            names.extend(self.files_below(folder, &pin.inside)?);
         }
 
         let mut archive = tar::Builder::new(File::create(to).map_err(io_at(to))?);
@@ -137,10 +137,16 @@ impl Store {
         Ok(written.map_err(io_at(to))?.len())
     }
 
-    /// Lists a manifest's folder without hidden files, caches and our own results.
-    fn files_below(&self, folder: &Path) -> Result<Vec<PathBuf>, ProgramError> {
+    /// Lists a manifest's folder without hidden files, caches and our own results. A virtual environment of Python stays if one of the
+    /// `used` files lies in it.
+    fn files_below(&self, folder: &Path, used: &BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, ProgramError> {
         let home = self.home.canonicalize().ok();
         let is_left_out = |entry: &DirEntry| {
+            let is_used = || used.iter().any(|file| folder.join(file).starts_with(entry.path()));
+            if entry.file_type().is_dir() && entry.path().join("pyvenv.cfg").exists() {
+                return !is_used();
+            }
+
             let name = entry.file_name().to_string_lossy();
             let is_cache =
                 || entry.path().join("CACHEDIR.TAG").exists() || entry.path().canonicalize().ok() == home;

@@ -16,8 +16,14 @@ impl Saved {
     fn new(started: Started) -> Saved {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
-        fs::create_dir_all(path("project/.git")).unwrap();
-        for name in ["project/protocol.toml", "project/main.py", "project/.git/secret", "library.py"] {
+        let hidden = [
+            "project/.git/secret",
+            "project/.venv/pyvenv.cfg",
+            "project/.venv/module.py",
+            "project/unused/pyvenv.cfg",
+        ];
+        for name in ["project/protocol.toml", "project/main.py", "library.py"].into_iter().chain(hidden) {
+            fs::create_dir_all(path(name).parent().unwrap()).unwrap();
             fs::write(path(name), "old").unwrap();
         }
 
@@ -27,7 +33,7 @@ impl Saved {
         let files = StartedFiles {
             started,
             entry: path("project/protocol.toml"),
-            others: [path("library.py")].into(),
+            others: [path("library.py"), path("project/.venv/module.py")].into(),
         };
         store.save_with_programs("b", &[(&run, None)], &[(row.protocol.clone(), files)].into()).unwrap();
         Saved { folder, store, row }
@@ -62,7 +68,8 @@ fn a_manifest_keeps_its_folder_without_hidden_files_and_results() {
 
     fs::write(saved.path("project/main.py"), "new").unwrap();
     assert_eq!(fs::read_to_string(manifest().with_file_name("main.py")).unwrap(), "old");
-    assert_eq!(fs::read_dir(saved.path("scratch")).unwrap().count(), 2);
+    assert!(saved.path("scratch/.venv/pyvenv.cfg").exists());
+    assert_eq!(fs::read_dir(saved.path("scratch")).unwrap().count(), 3);
 }
 
 #[test]
