@@ -10,7 +10,6 @@ use consensus_bench_load::ledger::Tally;
 use consensus_bench_load::progress::Progress;
 
 use super::Life;
-use crate::ClosedStage;
 use crate::core_use::CoreUse;
 use crate::job::Job;
 use crate::measured_part::measured_part;
@@ -28,8 +27,9 @@ const SLICE_DURATION: Duration = Duration::from_millis(20);
 /// The slices in which the clients gather behind slow answers, before the first that counts.
 const WARM_UP_SLICES: u64 = 3;
 
-/// Returns the shape of the round that makes up one slice.
-fn slice_shape(job: &Job, closed: &ClosedStage) -> Result<BlockShape, RunError> {
+/// Returns the shape of the round that makes up one slice. It probes a cluster of its own, which would no longer be young.
+fn slice_shape(job: &Job, folder: &Path) -> Result<BlockShape, RunError> {
+    let closed = &launch_serving(job, &job.scenario, folder)?;
     let has_log = job.scenario.storage == StorageConfig::Wal && !is_server(&*job.protocol);
     let most = if has_log { CLIENTS_WITH_LOG } else { CLIENTS };
     // With too many requests in flight, a slow protocol would exceed the clients' timeout.
@@ -53,9 +53,10 @@ pub(super) fn live(
     progress: &Progress,
     row: &mut ScenarioResult,
 ) -> Result<Life, RunError> {
+    let shape = slice_shape(job, folder)?;
+
     let heap_before = HeapCounts::now().filter(|_| job.is_in_this_process());
     let closed = launch_serving(job, &job.scenario, folder)?;
-    let shape = slice_shape(job, &closed)?;
     let cluster = closed.stage().cluster();
     let before = CoreUse::of(&**cluster);
 
