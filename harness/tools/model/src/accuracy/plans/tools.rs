@@ -60,7 +60,9 @@ fn cluster(timeout_ms: f64) -> String {
 }
 
 pub(super) fn blocks(plan: &mut Plan) {
-    plan.add_each(&Property::ALL, closed_block);
+    // A closed block gives each request 10 s, so requests without an answer would hold its clients for minutes.
+    let answering = [Property::Tail, Property::Delay, Property::Capacity, Property::Asleep, Property::Busy];
+    plan.add_each(&answering, closed_block);
     plan.add_each(&Property::ALL, open_block);
 
     let work_us = plan.parameters.get(WORK);
@@ -71,7 +73,8 @@ pub(super) fn blocks(plan: &mut Plan) {
     ] {
         let working =
             Experiment::new(plan.site, name, cluster(PATIENT_TIMEOUT_MS)).by(Procedure::Block(load));
-        plan.add(working.planting([(WORK, work_us)]).expecting([value(CPU_NS_PER_COMMIT, work_us * 1e3)]));
+        let answers = [value(CPU_NS_PER_COMMIT, work_us * 1e3), value(SUCCESS_RATIO, 1.0)];
+        plan.add(working.planting([(WORK, work_us)]).expecting(answers));
     }
 
     if plan.is(System::Library) {
@@ -98,7 +101,7 @@ fn closed_block(planted: Planted) -> Experiment {
     let commits = (2.0 * planted.closed_per_s(clients)) as u64;
 
     // The median is that of the single client.
-    let mut answers = planted.closed(clients).answers(&[THROUGHPUT_PER_S]);
+    let mut answers = planted.closed(clients).answers(&[THROUGHPUT_PER_S, SUCCESS_RATIO]);
     if matches!(planted.property, Property::Tail | Property::Delay) {
         answers.extend(planted.closed(1).answers(&[RESPONSE_NS_P50]));
     }
@@ -114,8 +117,8 @@ fn open_block(planted: Planted) -> Experiment {
 
     // The warm-up of a block leaves a backlog of its own.
     let keys: &[&Key] = match planted.property {
-        Property::Capacity => &[THROUGHPUT_PER_S],
-        _ => &[THROUGHPUT_PER_S, RESPONSE_NS_P50, RESPONSE_NS_P99],
+        Property::Capacity => &[THROUGHPUT_PER_S, SUCCESS_RATIO],
+        _ => &[THROUGHPUT_PER_S, SUCCESS_RATIO, RESPONSE_NS_P50, RESPONSE_NS_P99],
     };
     let rate_per_s = planted.offered_per_s(RATE_PER_S);
 
