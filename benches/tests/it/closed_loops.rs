@@ -20,6 +20,13 @@ name = "single_client"
 measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1], commits = 200, recovery = false }
 
 [[scenario]]
+name = "life"
+replicas = 1
+timeout_ms = 60000
+network = { kind = "tcp" }
+measure = { kind = "long_life", commands = 10000, limit_s = 600 }
+
+[[scenario]]
 name = "sweep"
 timeout_ms = 60000
 measure = { kind = "scalability", replicas = [1], clients = [64], rounds = 2 }
@@ -72,6 +79,13 @@ fn the_probes_of_reads_and_flushes_outlast_requests_without_an_answer() {
         run("--scenario single_client --protocol reference --set unanswered_percent=10 --set flushes=2");
     let flushes = row.metrics.iter().find(|one| one.key.has_quantity_of(metric::FLUSHES_IN_SEQUENCE));
     assert_eq!(flushes.unwrap().value, 2.0);
+}
+
+#[test]
+fn a_replica_with_slow_rounds_lets_its_loop_end_in_time() {
+    let row = run("--scenario life --protocol reference --set work_us=200");
+    let requests = row.metric(metric::SUCCESS_RATIO).unwrap().n;
+    assert!((10_000..15_000).contains(&requests), "{requests}");
 }
 
 #[test]

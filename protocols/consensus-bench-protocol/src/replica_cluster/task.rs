@@ -70,6 +70,8 @@ impl Task {
                 for request in self.driver.waiting().take_expired(Instant::now()) {
                     request.reply.answer(Err(SubmitError::TimedOut));
                 }
+                // The budget counts rounds, so slow ones would hold the thread for many seconds.
+                tokio::task::yield_now().await;
             }
         }
         if let Some(failure) = failure {
