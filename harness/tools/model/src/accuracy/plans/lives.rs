@@ -101,7 +101,7 @@ fn ageing_in_real_time(plan: &mut Plan) {
     // One life can't tell its own pause from the machine's. The pause is far longer than the clients' queue.
     let length = 2.0 * COMMANDS;
     let service_us = plan.parameters.get(SERVICE);
-    let mut pausing = Experiment::new(plan.site, "pause-and-memory", life(length, PATIENT_TIMEOUT_MS))
+    let pausing = Experiment::new(plan.site, "pause", life(length, PATIENT_TIMEOUT_MS))
         .planting([(SERVICE, service_us), (PAUSE, PAUSE_MS), (PAUSE_PERIOD, 0.8 * length)])
         .expecting([
             value(LIFE_COMMANDS, length),
@@ -109,15 +109,17 @@ fn ageing_in_real_time(plan: &mut Plan) {
             Answer::new(LONGEST_PAUSE_NS, Truth::AtMost(PAUSE_MS * 1e6)),
             value(LONGEST_PAUSE_AFTER_COMMANDS, 0.8 * length),
         ]);
+    plan.experiments.extend([pausing, ageing_loop(plan, "")]);
 
+    // Memory has its own life, because its page faults take time that is not planted.
     if plan.is(System::Server) {
-        let keeping = length / 4.0;
+        let keeping = COMMANDS / 4.0;
         let kept = plan.kept_bytes(keeping, LEAST_BYTES);
-        pausing = pausing
-            .planting([(KEPT, kept), (KEPT_COMMANDS, keeping)])
+        let memory = Experiment::new(plan.site, "memory", life(COMMANDS, PATIENT_TIMEOUT_MS))
+            .planting([(SERVICE, service_us), (KEPT, kept), (KEPT_COMMANDS, keeping)])
             .expecting([value(SETTLED_HEAP_BYTES, kept * keeping)]);
+        plan.add(memory.slow());
     } else {
         plan.excuse(HEAP_OF_OTHERS, &[SETTLED_HEAP_BYTES]);
     }
-    plan.experiments.extend([pausing, ageing_loop(plan, "")]);
 }
