@@ -9,6 +9,7 @@ use consensus_bench_compare::timings::{BlockQuantity, Readings, SamplingPlan, Sa
 use consensus_bench_data::metric;
 use consensus_bench_data::results::Effect;
 use consensus_bench_stats::{PairedShift, median};
+use consensus_bench_table::quantity::share;
 
 use super::reasons::count_alike;
 use super::{P99Target, Sample, SideBySide, Trial, TrialVerdict};
@@ -137,7 +138,7 @@ pub fn verdict_on(metric: &str, pairs: &[(f64, f64)]) -> TrialVerdict {
 }
 
 fn verdict(trial: &Trial, found: &SideBySide, rounds: &[&BlockPair]) -> TrialVerdict {
-    if let Some(reason) = describe_missed_target(trial, found) {
+    if let Some(reason) = describe_missed_target(trial, found).or_else(|| describe_lost_requests(found)) {
         return TrialVerdict::Refused { reason };
     }
     if found.effect.is_none() {
@@ -153,6 +154,21 @@ fn verdict(trial: &Trial, found: &SideBySide, rounds: &[&BlockPair]) -> TrialVer
     if missed && on(P99) == TrialVerdict::Better { TrialVerdict::Better } else { on(trial.goal.metric()) }
 }
 
+/// Returns a reason to refuse a change that answers fewer requests. Dropping some would make the others faster.
+fn describe_lost_requests(found: &SideBySide) -> Option<String> {
+    let success = |samples: &[Sample]| median(&mut samples.iter().map(|one| one.success).collect::<Vec<_>>());
+    let base = success(&found.base)?;
+    let changed = success(&found.changed)?;
+
+    (changed < base - BlockQuantity::SUCCESS.tolerance).then(|| {
+        format!(
+            "it answers {} of the requests, compared with {} without the change",
+            share(changed),
+            share(base)
+        )
+    })
+}
+
 fn describe_missed_target(trial: &Trial, found: &SideBySide) -> Option<String> {
     let target = trial.target?;
     let p99 = p99_if_missed(target, &found.changed)?;
@@ -160,7 +176,7 @@ fn describe_missed_target(trial: &Trial, found: &SideBySide) -> Option<String> {
         Some(p99) => format!(", and {:.3} ms without the change", p99 / 1e6),
         None => String::new(),
     };
-    Some(format!("misses {target}: p99 is {:.3} ms{without}", p99 / 1e6))
+    Some(format!("misses {target}: p99 reaches {:.3} ms{without}", p99 / 1e6))
 }
 
 /// Returns the median of the blocks' 99th percentiles, if it misses the latency target.

@@ -129,7 +129,10 @@ fn the_command_overrides_the_scenarios_share_of_reads() {
 fn latency_target_missed_by_current_settings_is_reported() {
     let stands = Some("nothing was better".into());
     let missed = Tuning { stands, now_p99_ns: Some(9e6), ..tuning() };
-    assert!(missed.to_string().contains("the current settings miss p99<5ms: p99 is 9.000 ms"), "{missed}");
+    assert!(
+        missed.to_string().contains("the current settings miss p99<5ms: p99 reaches 9.000 ms"),
+        "{missed}"
+    );
     let held = Tuning { best: Some(finalist()), ..missed };
     assert!(held.to_string().contains("Meets p99<5ms, measured again: linger_us 0 → 512"), "{held}");
 }

@@ -52,7 +52,7 @@ impl Tuning {
         }
         let missed = self.target.as_ref().zip(self.now_p99_ns);
         if let Some((target, p99_ns)) = missed {
-            writeln!(f, "  the current settings miss {target}: p99 is {:.3} ms", p99_ns / 1e6)?;
+            writeln!(f, "  the current settings miss {target}: p99 reaches {:.3} ms", p99_ns / 1e6)?;
         }
         match (&self.best, self.target.as_ref().zip(unmet), &self.stands) {
             (Some(best), ..) => match missed {

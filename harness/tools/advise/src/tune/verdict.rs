@@ -228,7 +228,14 @@ impl LongBlock {
 
     /// Returns the verdict with its reason.
     fn judge(&self, sample: &Sample, target: P99Target) -> (TargetVerdict, String) {
-        let p99 = format!("p99 is {} under a lasting load", in_unit(sample.response_ns_p99, "ns"));
+        // With too few answers, the p99 is the time-out and only a bound.
+        let lacks_answers = sample.success < MIN_SUCCESS_FOR_P99 && sample.response_ns_p99.is_finite();
+        let p99 = if lacks_answers {
+            format!("only {} of the requests were answered within the time-out", share(sample.success))
+        } else {
+            format!("p99 is {} under a lasting load", in_unit(sample.response_ns_p99, "ns"))
+        };
+
         if self.is_overloaded(sample) {
             let remedy = if sample.throughput_per_s > 0.0 { ": lower the rate" } else { "" };
             (TargetVerdict::Unreachable, format!("{}{remedy}", overload_words(sample.throughput_per_s)))
@@ -237,11 +244,8 @@ impl LongBlock {
                 Some(why) => (TargetVerdict::NotJudged, format!("{p99}, but it was disturbed: {why}")),
                 None => (TargetVerdict::Missed, p99),
             }
-        } else if sample.success < MIN_SUCCESS_FOR_P99 && sample.response_ns_p99.is_finite() {
-            (
-                TargetVerdict::Missed,
-                format!("only {} of the requests were answered within the time-out", share(sample.success)),
-            )
+        } else if lacks_answers {
+            (TargetVerdict::Missed, p99)
         } else if !target.holds(sample) || self.requests(sample) < MIN_JUDGED_REQUESTS {
             let more =
                 if self.trial.is_virtual() { "the scenario's `commits`" } else { "`--block-duration`" };

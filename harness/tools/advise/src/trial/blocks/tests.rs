@@ -54,6 +54,17 @@ fn disturbed_rounds_are_left_out_of_the_effect() {
 }
 
 #[test]
+fn a_change_that_drops_requests_is_refused_however_much_it_gains() {
+    let mut blocks = linger_blocks(6, 0);
+    for changed in blocks.rounds.iter_mut().filter_map(|round| round[HEAD].as_mut()) {
+        changed.success = 0.99;
+    }
+    assert!(
+        matches!(judge(&blocks).verdict, TrialVerdict::Refused { reason } if reason.contains("answers 99"))
+    );
+}
+
+#[test]
 fn too_few_undisturbed_rounds_decide_nothing() {
     for blocks in [linger_blocks(0, 10), linger_blocks(5, 5), with_failing_base(linger_blocks(5, 5))] {
         assert_eq!(judge(&blocks).verdict, TrialVerdict::Undecided);
