@@ -119,15 +119,18 @@ pub(super) fn reproduce_command() -> String {
 /// Creates the folders of the output files, and removes earlier reports.
 pub(super) fn clear_files(outputs: &[OutputFile]) -> Result<(), Failure> {
     let refused = |path: &Path, error| Failure::usage(format!("--write: {}: {error}", path.display()));
-    for OutputFile { path, .. } in outputs {
+    let clear = |OutputFile { path, .. }: &OutputFile| {
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder).map_err(|error| refused(folder, error))?;
         }
         if path.symlink_metadata().is_ok_and(|found| found.is_file()) {
             remove(path, Proof::Named).map_err(|error| refused(path, error))?;
         }
-    }
-    Ok(())
+        Ok(())
+    };
+
+    // One bad path must not leave the earlier reports at the others.
+    outputs.iter().map(clear).fold(Ok(()), Result::and)
 }
 
 /// Refuses a home that could not keep what a comparison measures.
