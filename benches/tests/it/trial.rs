@@ -114,7 +114,7 @@ fn change_that_misses_the_latency_target_is_always_refused() {
     trial.target = Some("p99<2ms".parse::<P99Target>().unwrap());
     let found = compared(&trial, &[("linger_us", 5_000.0)]);
     let TrialVerdict::Refused { reason } = &found.verdict else { panic!("{found:?}") };
-    assert!(reason.starts_with("misses p99<2ms: p99 is "), "{reason}");
+    assert!(reason.starts_with("misses p99<2ms: p99 reaches "), "{reason}");
     assert!(!reason.contains("without the change"), "{reason}");
     // Neither setting meets this latency target.
     trial.target = Some("p99<1us".parse::<P99Target>().unwrap());

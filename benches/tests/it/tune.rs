@@ -257,7 +257,7 @@ fn settings_that_miss_the_latency_target_are_always_replaced() {
     let tuning = tune(&trial, &case.options(1, 20), None, &[], |_| {}).unwrap();
     let text = tuning.to_string();
     assert!(
-        text.contains("the current settings miss p99<0.001ms: p99 is ") && tuning.best.is_none(),
+        text.contains("the current settings miss p99<0.001ms: p99 reaches ") && tuning.best.is_none(),
         "{text}"
     );
     assert!(text.contains("p99<0.001ms is missed: ") && !text.contains("Keep"), "{text}");
