@@ -72,6 +72,20 @@ fn headings(report: &Report) -> Vec<String> {
 }
 
 #[test]
+fn a_change_from_or_to_a_bound_is_a_bound_without_an_interval() {
+    let numbers = |are_bounds| {
+        let mut finding = finding("cost/a", metric::WAIT_NS_MEAN, 0.5);
+        finding.change_mut().unwrap().are_bounds = are_bounds;
+        Value { tier: Tier::Exact, finding: &finding }.numbers().unwrap()
+    };
+
+    assert!(numbers([false, false]).ends_with(", +50 % [+49 %, +51 %]"));
+    assert!(numbers([false, true]).ends_with(", ≥ +50 %"));
+    assert!(numbers([true, false]).ends_with(", ≤ +50 %"));
+    assert!(numbers([true, true]).ends_with(", bound +50 %"));
+}
+
+#[test]
 fn one_function_behind_many_losses_is_one_cause_on_one_screen() {
     let of_commit = [(metric::CPU_NS_PER_COMMIT, 0.18), (metric::THROUGHPUT_PER_S, -0.15)];
     let losses = of_commit.map(|(key, relative)| finding("commit/a", key, relative));

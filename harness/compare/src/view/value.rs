@@ -185,21 +185,32 @@ impl<'a> Value<'a> {
         self.finding.is_on(metric::LONGEST_PAUSE_NS) && self.change() > Some(MAX_CHANGE_OF_PAUSE)
     }
 
-    /// Returns the change as a percentage, or with its unit if the base had next to none of the cost.
+    /// Returns the change as a percentage, or with its unit if the base had next to none of the cost. A change from or to a bound is
+    /// itself only a bound.
     pub fn change_text(&self) -> String {
-        let Some(Change { base, head, unit, .. }) = self.finding.change() else { return NOTHING.into() };
-        match (self.change().filter(|_| !self.is_new_pause()), base.zip(*head)) {
+        let Some(Change { base, head, unit, are_bounds, .. }) = self.finding.change() else {
+            return NOTHING.into();
+        };
+        let change = match (self.change().filter(|_| !self.is_new_pause()), base.zip(*head)) {
             (Some(change), _) => quantity::change(change),
             (None, Some((base, head))) => {
                 sanitize(&format!("+{}", without_zeros(quantity::in_unit(head - base, unit))))
             }
-            (None, None) => NOTHING.into(),
+            (None, None) => return NOTHING.into(),
+        };
+
+        match are_bounds {
+            [false, false] => change,
+            [false, true] => format!("≥ {change}"),
+            [true, false] => format!("≤ {change}"),
+            [true, true] => format!("bound {change}"),
         }
     }
 
-    /// Returns the 95 % interval of the change, if it has any width.
+    /// Returns the 95 % interval of the change, if it has any width and both sides are values.
     pub fn interval_text(&self) -> Option<String> {
-        let shift = self.finding.shift().filter(|_| !self.is_new_pause())?;
+        let has_bound = self.finding.change()?.are_bounds.contains(&true);
+        let shift = self.finding.shift().filter(|_| !self.is_new_pause() && !has_bound)?;
         let [lower, upper] = [shift.lower, shift.upper].map(quantity::change);
         (lower != upper).then(|| format!("[{lower}, {upper}]"))
     }
