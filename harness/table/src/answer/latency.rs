@@ -5,7 +5,7 @@ use consensus_bench_data::results::ScenarioResult;
 
 use super::conditions::keeps_no_log;
 use super::grid::Grid;
-use super::loads::{PERCENTILES, asks_for_reads, constant, per_commit, samples_note};
+use super::loads::{asks_for_reads, constant, per_commit, samples_note, upper_percentiles};
 use super::{Answer, NamedRows, description_or};
 use crate::column::{Column, Shown};
 use crate::offered_rates;
@@ -38,7 +38,7 @@ pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
         return answer;
     }
     let statistics = [metric::RESPONSE_NS_MEAN, metric::RESPONSE_NS_SD, metric::RESPONSE_NS_P50];
-    let statistics = statistics.into_iter().chain(PERCENTILES.map(|(key, _)| key));
+    let statistics = statistics.into_iter().chain(upper_percentiles().into_iter().map(|(key, _)| key));
     let times = Grid::of_rows(&caption(named), named, &statistics.map(statistic_column).collect::<Vec<_>>());
     let own_fsync = named.names(has_fsync).map(|_| FSYNC_LEGEND.into());
     let parts = Grid::of_rows(
@@ -47,7 +47,7 @@ pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
         &PARTS.map(part_column),
     );
     let mut grids = vec![
-        times.with_findings(samples_note(first, named, &PERCENTILES)),
+        times.with_findings(samples_note(first, named, &upper_percentiles())),
         parts.with_findings([PARTS_LEGEND.into()].into_iter().chain(own_fsync)),
     ];
     grids.extend(named.details(details(named).into_iter().chain([per_commit(named)])));
@@ -57,12 +57,13 @@ pub(super) fn answer(first: &ScenarioResult, named: &NamedRows) -> Answer {
 /// Returns the statistics that include the machine's stalls, and the mean time of each stage.
 fn details(named: &NamedRows) -> [Grid; 2] {
     let statistics = [metric::RESPONSE_NS_MEAN, metric::RESPONSE_NS_SD, metric::RESPONSE_NS_P50];
-    let statistics = statistics.into_iter().chain(PERCENTILES.map(|(key, _)| key)).map(|key| {
-        Column::number(key.quantity().head, move |row: &ScenarioResult| {
-            row.left_out_share()?;
-            Some(row.number_of(row.metric(key)?))
-        })
-    });
+    let statistics =
+        statistics.into_iter().chain(upper_percentiles().into_iter().map(|(key, _)| key)).map(|key| {
+            Column::number(key.quantity().head, move |row: &ScenarioResult| {
+                row.left_out_share()?;
+                Some(row.number_of(row.metric(key)?))
+            })
+        });
     let samples = Column::text("samples", |row: &ScenarioResult| {
         Some(row.metric(metric::RESPONSE_NS_MEAN)?.n.to_string())
     });

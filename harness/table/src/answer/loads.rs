@@ -15,20 +15,20 @@ use super::{Answer, Extent, NamedRows, description_or};
 use crate::column::{Column, Shown};
 use crate::{is_stress, offered_rates, quantity};
 
-/// The percentiles above the median that tables show, with their quantiles.
-pub(super) const PERCENTILES: [(&Key, f64); 6] = [
-    (metric::RESPONSE_NS_P75, 0.75),
-    (metric::RESPONSE_NS_P90, 0.9),
-    (metric::RESPONSE_NS_P95, 0.95),
-    (metric::RESPONSE_NS_P99, 0.99),
-    (metric::RESPONSE_NS_P999, 0.999),
-    (metric::RESPONSE_NS_P9999, 0.9999),
-];
-/// The number of those percentiles up to p99.
-const UP_TO_P99: usize = 4;
 /// A suggested run takes this multiple of the samples that it needs, because stalls of the machine exclude some.
 const SAMPLE_MARGIN: f64 = 4.0 / 3.0;
 const PER_COMMIT_LEGEND: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core. CPU time and allocations exclude the load generator.";
+
+/// The percentile that every table of response times has, with its quantile.
+const P99: (&Key, f64) = (metric::RESPONSE_NS_P99, 0.99);
+
+/// Returns the percentiles above the median, in ascending order and with their quantiles.
+pub(super) fn upper_percentiles() -> Vec<(&'static Key, f64)> {
+    let all = metric::RESPONSE_PERCENTILES.into_iter().chain(metric::FURTHER_PERCENTILES);
+    let mut upper: Vec<_> = all.filter(|(_, quantile)| *quantile > 0.5).collect();
+    upper.sort_by(|a, b| a.1.total_cmp(&b.1));
+    upper
+}
 
 pub(super) fn load(first: &ScenarioResult, named: &NamedRows) -> Answer {
     let mut answer = if is_stress(first) { stress(first, named) } else { constant(first, named) };
@@ -88,7 +88,7 @@ fn stress_findings(first: &ScenarioResult, named: &NamedRows) -> Vec<String> {
             limit.unwrap_or_default()
         )
     });
-    let samples = samples_note(first, named, &PERCENTILES[UP_TO_P99 - 1..UP_TO_P99]);
+    let samples = samples_note(first, named, &[P99]);
     remedies.chain([definitions]).chain(samples).collect()
 }
 
@@ -111,7 +111,7 @@ fn last_p99(row: &ScenarioResult) -> Option<String> {
 }
 
 pub(super) fn constant(first: &ScenarioResult, named: &NamedRows) -> Answer {
-    let samples = samples_note(first, named, &PERCENTILES[UP_TO_P99 - 1..UP_TO_P99]);
+    let samples = samples_note(first, named, &[P99]);
     let about = if asks_for_reads(named) {
         "response times of reads and of writes".into()
     } else {
@@ -139,10 +139,13 @@ pub(super) fn response_times(caption: &str, named: &NamedRows) -> Grid {
         ]);
     }
     if named.is_detailed() {
-        keys.extend([metric::RESPONSE_NS_P50].into_iter().chain(PERCENTILES.map(|(key, _)| key)));
+        keys.extend(
+            [metric::RESPONSE_NS_P50].into_iter().chain(upper_percentiles().into_iter().map(|(key, _)| key)),
+        );
         keys.push(metric::THROUGHPUT_PER_S);
     } else if !is_split {
-        let mut lower = PERCENTILES[..UP_TO_P99].iter().rev().map(|(key, _)| *key);
+        let mut lower =
+            upper_percentiles().into_iter().rev().filter(|one| one.1 <= P99.1).map(|(key, _)| key);
         let highest = lower.find(|key| !lacks(named, key)).filter(|key| *key != metric::RESPONSE_NS_P99);
         keys.extend(
             [Some(metric::RESPONSE_NS_P50), highest, Some(metric::RESPONSE_NS_P99)].into_iter().flatten(),
