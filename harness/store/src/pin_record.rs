@@ -1,4 +1,4 @@
-//! What a baseline records of a row's server or manifest.
+//! The record that a baseline keeps of a row's server or manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -230,7 +230,7 @@ impl LongBlock {
     fn judge(&self, sample: &Sample, target: P99Target) -> (TargetVerdict, String) {
         // With too few answers, the p99 is the time-out and only a bound.
         let lacks_answers = sample.success < MIN_SUCCESS_FOR_P99 && sample.response_ns_p99.is_finite();
-        let p99 = if lacks_answers {
+        let measured = if lacks_answers {
             format!("only {} of the requests were answered within the time-out", share(sample.success))
         } else {
             format!("p99 is {} under a lasting load", in_unit(sample.response_ns_p99, "ns"))
@@ -241,18 +241,18 @@ impl LongBlock {
             (TargetVerdict::Unreachable, format!("{}{remedy}", overload_words(sample.throughput_per_s)))
         } else if sample.response_ns_p99 >= target.below_ns {
             match sample.disturbed.first() {
-                Some(why) => (TargetVerdict::NotJudged, format!("{p99}, but it was disturbed: {why}")),
-                None => (TargetVerdict::Missed, p99),
+                Some(why) => (TargetVerdict::NotJudged, format!("{measured}, but it was disturbed: {why}")),
+                None => (TargetVerdict::Missed, measured),
             }
         } else if lacks_answers {
-            (TargetVerdict::Missed, p99)
+            (TargetVerdict::Missed, measured)
         } else if !target.holds(sample) || self.requests(sample) < MIN_JUDGED_REQUESTS {
             let more =
                 if self.trial.is_virtual() { "the scenario's `commits`" } else { "`--block-duration`" };
             let reason = format!("fewer than {MIN_JUDGED_REQUESTS} requests have no p99: raise {more}");
             (TargetVerdict::NotJudged, reason)
         } else {
-            (TargetVerdict::Met, p99)
+            (TargetVerdict::Met, measured)
         }
     }
 
