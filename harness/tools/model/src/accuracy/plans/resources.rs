@@ -91,7 +91,8 @@ fn memory_of_library(plan: &mut Plan) {
 
 fn memory_of_server(plan: &mut Plan) {
     const RATE_PER_S: f64 = 1_000.0;
-    const SECONDS: f64 = 3.0;
+    // In less time, the first page faults of a virtual machine can keep the server from serving the rate.
+    const SECONDS: f64 = 6.0;
     // The server's own code and threads take about 30 MB.
     const LEAST_BYTES: f64 = 600e6;
 
