@@ -6,7 +6,7 @@ use std::process::Output;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use consensus_bench_load::reference::{
-    DELAY, FAILING, MESSAGES, REFERENCE, WORK, program_manifest, server_manifest,
+    DELAY, FAILING, MESSAGES, REFERENCE, TAIL, TAIL_SHARE, WORK, program_manifest, server_manifest,
 };
 use protocol_core::Tunable;
 
@@ -16,7 +16,7 @@ const MANIFEST: &str = "system/protocol.toml";
 const SCENARIOS: &str = r#"
 [[scenario]]
 name = "timed"
-timeout_ms = 200
+timeout_ms = 600
 phase = [{ kind = "steady", duration_s = 0.3, rate_per_s = 300 }]
 [[scenario]]
 name = "counted"
@@ -33,6 +33,8 @@ scenarios = ["counted"]
 enum Loss {
     Work,
     Wait,
+    /// A longer wait for one request in ten.
+    Tail,
     Failures,
     Messages,
     /// A new version, which waits longer.
@@ -67,6 +69,7 @@ impl Loss {
         match self {
             Loss::Work => (WORK, 2_000.0, "CPU/commit"),
             Loss::Wait | Loss::Version => (DELAY, 40_000.0, "p50"),
+            Loss::Tail => (TAIL_SHARE, 10.0, "p99"),
             Loss::Failures => (FAILING, 10.0, "success"),
             Loss::Messages => (MESSAGES, 3.0, "messages"),
         }
@@ -86,16 +89,22 @@ impl Cell {
 
     /// Sets the system up as the base or the head, and returns the flags that name it.
     fn install(self, place: &Place, is_head: bool) -> String {
-        let (Tunable { name, default, .. }, value, _) = self.loss.planted();
+        let (tunable, value, _) = self.loss.planted();
         let executable = Path::new(env!("CARGO_BIN_EXE_consensus-bench"));
+        // The length of the tail matters only once it has a share.
+        let mut settings = vec![(TAIL, 500_000.0)];
+        settings.extend(is_head.then_some((tunable, value)));
+
         let mut manifest = match self.system {
-            System::Library if is_head => return format!("--protocol {REFERENCE} --set {name}={value}"),
-            System::Library => return format!("--protocol {REFERENCE}"),
+            System::Library => {
+                let flags: String =
+                    settings.iter().map(|(one, value)| format!(" --set {}={value}", one.name)).collect();
+                return format!("--protocol {REFERENCE}{flags}");
+            }
             System::Program => program_manifest(executable),
             System::Server => server_manifest(executable),
         };
-
-        if is_head {
+        for (Tunable { name, default, .. }, value) in settings {
             let (before, rest) = manifest.split_once(&format!("name = \"{name}\"")).unwrap();
             let rest = rest.replacen(&format!("default = {default}"), &format!("default = {value}"), 1);
             manifest = format!("{before}name = \"{name}\"{rest}");
@@ -195,6 +204,11 @@ fn more_work_is_blocked() {
 #[test]
 fn a_longer_wait_is_blocked_on_a_busy_machine_too() {
     check(Loss::Wait, System::Library, Route::Baseline, true);
+}
+
+#[test]
+fn a_new_tail_is_blocked_at_a_low_rate() {
+    check(Loss::Tail, System::Library, Route::Baseline, false);
 }
 
 #[test]

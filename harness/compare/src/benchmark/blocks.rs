@@ -17,6 +17,8 @@ use super::{COMMIT, ClosedLoop, LOOPS, SATURATING_CLIENTS};
 const RATE_RANGE_PER_S: (f64, f64) = (1_000.0, 10_000.0);
 /// The lowest rate that is judged. Below it, a block with enough requests takes seconds.
 const MIN_JUDGED_RATE_PER_S: f64 = 10.0;
+/// Below this rate, a block with enough requests for a p99 would take over three seconds.
+const MIN_P99_RATE_PER_S: f64 = 100.0;
 /// The success ratio from which a row counts as having kept up with its rate.
 const MIN_SUCCESS_RATIO: f64 = 0.99;
 /// The duration of a block's fault as a multiple of the stored outage, so that a longer outage is visible.
@@ -182,7 +184,7 @@ impl TimedScenario<'_> {
         let kept_up = stored(metric::SUCCESS_RATIO).is_some_and(|success| success.value >= MIN_SUCCESS_RATIO);
         let load = block_load(self.scenario, self.is_gossip, kept_up);
         let mut quantities = BlockQuantity::LOAD_QUANTITIES.to_vec();
-        let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= RATE_RANGE_PER_S.0);
+        let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= MIN_P99_RATE_PER_S);
         quantities.extend(has_tail.then_some(BlockQuantity::P99));
         let mut blocks = self.with(ComparisonLoad::Timed(load), &quantities);
         if matches!(load, LoadKind::Open { .. }) {
