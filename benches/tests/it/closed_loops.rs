@@ -27,6 +27,17 @@ network = { kind = "tcp" }
 measure = { kind = "long_life", commands = 10000, limit_s = 600 }
 
 [[scenario]]
+name = "short_life"
+replicas = 1
+timeout_ms = 300
+measure = { kind = "long_life", commands = 10000, limit_s = 600 }
+
+[[scenario]]
+name = "slow_sweep"
+timeout_ms = 60000
+measure = { kind = "scalability", replicas = [1], clients = [1], rounds = 2 }
+
+[[scenario]]
 name = "sweep"
 timeout_ms = 60000
 measure = { kind = "scalability", replicas = [1], clients = [64], rounds = 2 }
@@ -86,6 +97,12 @@ fn a_replica_with_slow_rounds_lets_its_loop_end_in_time() {
     let row = run("--scenario life --protocol reference --set work_us=200");
     let requests = row.metric(metric::SUCCESS_RATIO).unwrap().n;
     assert!((10_000..15_000).contains(&requests), "{requests}");
+}
+
+#[test]
+fn a_life_that_leaves_commands_unserved_shows_its_success() {
+    let row = run("--scenario short_life --protocol reference --set unanswered_percent=3");
+    assert!(row.metric(metric::SUCCESS_RATIO).unwrap().value < 0.98);
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub struct Life {
     pub earlier_commands: u64,
     /// The planned number of commands.
     pub planned_commands: u64,
-    /// Whether the life ended early because the protocol did not commit its load.
+    /// Whether the protocol did not commit its load, which can end the life early.
     pub was_overloaded: bool,
     /// The time of each slice, in nanoseconds.
     pub slices_ns: Vec<f64>,

@@ -6,6 +6,7 @@ use consensus_bench_data::scenario::Lifespan;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::machine::{OwnClock, fixed_computation_ns};
 use consensus_bench_load::resources::thread_live_bytes;
+use protocol_core::Order;
 
 use super::{BURST_SIZE, Life, default_commands};
 use crate::job::Job;
@@ -58,7 +59,7 @@ pub fn simulated_life(
         before_slice(life.slices_ns.len());
         let end = start + BURST_INTERVAL * BURSTS_PER_SLICE;
         let took_ns = clock.time(|| measured_part(|| clients.simulation.run_until(end)));
-        failed += clients.take_answers().iter().filter(|answer| answer.outcome.is_err()).count();
+        failed += count_failed(&mut clients);
         life.was_overloaded =
             failed as f64 > (1.0 - job.scenario.target.success) * clients.submitted() as f64;
         spent_ns += took_ns;
@@ -70,6 +71,20 @@ pub fn simulated_life(
     }
     before_slice(life.slices_ns.len());
     life.age_ns = (clients.now().0 - born.0) as f64;
+
+    // Only gossip may miss a replica. Other commands that are not served pile up, which would look like ageing.
+    if job.protocol.descriptor().order != Order::Set && !life.was_overloaded {
+        let limit = clients.now() + CLIENT_TIMEOUT;
+        while clients.open() > 0 && clients.run_until_answer(limit) {
+            failed += count_failed(&mut clients);
+        }
+        life.was_overloaded = failed + clients.open() > 0;
+    }
     life.safety = clients.check()?;
     Ok(life)
+}
+
+/// Takes the answers since the last call, and returns the number of failures among them.
+fn count_failed(clients: &mut VirtualClients) -> usize {
+    clients.take_answers().iter().filter(|answer| answer.outcome.is_err()).count()
 }
