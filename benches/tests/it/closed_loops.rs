@@ -114,6 +114,16 @@ fn a_simulated_loop_without_memory_for_its_slowest_answers_has_a_bound() {
 }
 
 #[test]
+fn a_sweep_measures_a_slow_system() {
+    let row = run("--scenario slow_sweep --protocol reference --set delay_us=150000");
+    let per_s =
+        row.metric(metric::THROUGHPUT_PER_S.at(Part::Loop { replicas: 1, clients: 1 })).unwrap().value;
+
+    // A busy machine can only add to the planted delay.
+    assert!(per_s > 0.0 && per_s <= 1.01 / 0.15, "{per_s}");
+}
+
+#[test]
 fn a_sweep_measures_its_response_times() {
     let row = run(&format!("--scenario sweep {TAIL}"));
     let value = |key: &Key| row.metric(key.at(Part::Loop { replicas: 1, clients: 64 })).unwrap().value;

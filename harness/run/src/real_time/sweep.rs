@@ -28,6 +28,8 @@ use crate::runner::RunError;
 /// The commands per client, and the minimum total, of the round that estimates a combination's speed.
 const PROBE_COMMANDS_PER_CLIENT: u64 = 10;
 const MIN_PROBE_COMMANDS: u64 = 500;
+/// The time after which a slow system need not reach that minimum.
+const PROBE_S: f64 = 5.0;
 /// The fewest commands per client in a measured round.
 const MIN_COMMANDS_PER_CLIENT: u64 = 2;
 /// The commands per client before and after the rounds of a pass, while the clients start and their last requests end.
@@ -150,18 +152,23 @@ pub(crate) fn passes(job: &Job, sweep: &Sweep) -> usize {
 /// Returns the seconds of a combination in all passes, if a commit takes `commit_s`.
 pub(crate) fn cell_s(job: &Job, sweep: &Sweep, clients: usize, commit_s: f64) -> f64 {
     let round_s = sweep.round_s.max((MIN_COMMANDS_PER_CLIENT * clients as u64) as f64 * commit_s);
-    let unmeasured = probe_commands(clients) + UNMEASURED_COMMANDS_PER_CLIENT * clients as u64;
+    let unmeasured =
+        probe_commands(clients, 1.0 / commit_s) + UNMEASURED_COMMANDS_PER_CLIENT * clients as u64;
     (passes(job, sweep) as u64 * unmeasured) as f64 * commit_s + sweep.rounds as f64 * round_s
 }
 
-fn probe_commands(clients: usize) -> u64 {
-    (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS)
+fn probe_commands(clients: usize, per_s: f64) -> u64 {
+    (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS.min((per_s * PROBE_S) as u64))
 }
 
 /// Returns the shape of a round that takes about the sweep's round time, or longer if some answers are slow beside that.
 fn shape_of_round(closed: &ClosedStage, clients: usize, sweep: &Sweep) -> Result<BlockShape, RunError> {
-    let probe = BlockShape::round(clients, probe_commands(clients));
-    let waits = closed.probe(probe)?;
+    let first = BlockShape::round(clients, probe_commands(clients, 0.0));
+    let mut waits = closed.probe(first)?;
+    let probe = BlockShape::round(clients, probe_commands(clients, waits.implied_per_s(clients)));
+    if probe.commands > first.commands {
+        waits = closed.probe(probe)?;
+    }
 
     let for_tail = (waits.tail() * MEASURED_TAILS).div_f64(sweep.rounds as f64).min(LONGEST_ROUND);
     let length = Duration::from_secs_f64(sweep.round_s).max(for_tail);
