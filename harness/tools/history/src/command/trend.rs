@@ -58,6 +58,11 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
         return Err(Failure::usage(no_match_message(&history, &filter)?));
     }
     let mut trends = Trends::of_newest(all, older, arguments.significance);
+    for Trend { series, changes, .. } in &mut trends.trends {
+        let is_absent = |level| kind_of_level(&history, series, level) == Some(NumberKind::Absent);
+        changes.retain(|change| !is_absent(change.before) && !is_absent(change.after));
+    }
+
     let is_shown = |trend: &Trend| arguments.metric.is_some() || !trend.changes.is_empty();
     match arguments.format {
         Format::Text => say!("{}", format_trends(&history, &trends, is_shown)),
@@ -173,17 +178,23 @@ fn change_row(
     ]
 }
 
-/// Returns the mark before a level that is only a bound. A series has bare values, so the entry nearest to the level decides.
+/// Returns the mark before a level that is only a bound.
 fn bound_mark(history: &History, series: &MetricSeries, level: f64) -> &'static str {
-    let distance = |seen: &Observation| (seen.value - level).abs();
-    let nearest = series.observations.iter().min_by(|one, other| distance(one).total_cmp(&distance(other)));
-    let row = nearest.and_then(|seen| history.get(seen.entry).ok()).map(|entry| entry.row);
-
-    match row.and_then(|row| Some(row.number_of(row.metric(&series.metric)?).kind)) {
+    match kind_of_level(history, series, level) {
         Some(NumberKind::AtLeast) => "≥ ",
         Some(NumberKind::BelowResolution) => "< ",
         _ => "",
     }
+}
+
+/// Returns the kind of number that a level is. A series has bare values, so the entry nearest to the level decides.
+fn kind_of_level(history: &History, series: &MetricSeries, level: f64) -> Option<NumberKind> {
+    let distance = |seen: &Observation| (seen.value - level).abs();
+    let nearest =
+        series.observations.iter().min_by(|one, other| distance(one).total_cmp(&distance(other)))?;
+
+    let row = history.get(nearest.entry).ok()?.row;
+    Some(row.number_of(row.metric(&series.metric)?).kind)
 }
 
 /// Draws the values as a sparkline scaled from their minimum to their maximum, with a vertical line at each step.
