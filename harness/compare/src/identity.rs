@@ -35,7 +35,7 @@ pub fn is_external(row: &ScenarioResult) -> bool {
 /// Returns the note that names what base and head run, each with its version.
 pub fn note_on_versions([base, head]: [&str; 2]) -> String {
     if base == head {
-        format!("Both sides run {base}.")
+        format!("Both sides report the same version: {base}.")
     } else {
         format!("The base runs {base}, and the head {head}.")
     }

@@ -213,7 +213,9 @@ fn ratio_of_blocks(key: &Key, blocks: &[(f64, f64)], seed: u64) -> Metric {
         above / below
     };
     let value = total(&blocks.iter().collect::<Vec<_>>());
-    let bounds = bootstrap_interval(blocks, RESAMPLES, seed, total);
+    let most = if key.has_quantity_of(metric::SUCCESS_RATIO) { 1.0 } else { f64::INFINITY };
+    let bounds =
+        bootstrap_interval(blocks, RESAMPLES, seed, total).map(|(lower, upper)| (lower, upper.min(most)));
     let n = blocks.iter().map(|block| block.1).sum::<f64>() as u64;
     Metric::measured(key, value, bounds, n)
 }
@@ -256,6 +258,12 @@ fn counter_delta(block: &IntervalRecord) -> Counters {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_interval_of_a_success_ends_at_all_requests() {
+        let blocks = [(100.0, 100.0), (100.0, 100.0), (100.0, 100.0), (100.0, 100.0), (60.0, 100.0)];
+        assert_eq!(ratio_of_blocks(metric::SUCCESS_RATIO, &blocks, 1).upper, Some(1.0));
+    }
 
     fn named(name: &str, value: f64) -> Metric {
         Metric::measured(&Key::parse(name), value, None, 1)
