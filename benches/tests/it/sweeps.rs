@@ -160,13 +160,15 @@ fn an_estimate_needs_no_more_memory_than_its_run() {
 
 #[test]
 fn the_announced_time_has_the_waiting_for_links_and_timers() {
-    // Two clients send 16,000 commands and one sends 2,000, which take 100 or 150 ms each. Each size is probed with 500 commands of 400 ms.
-    for (flags, range) in
-        [("far", 15.0..19.0), ("far --set linger_us=50000", 22.0..28.0), ("far_sizes", 6.0..9.0)]
-    {
+    // Two clients send 16,000 commands and one sends 2,000, which take 100 or 150 ms each.
+    for (flags, range) in [("far", 15.0..19.0), ("far --set linger_us=50000", 22.0..28.0)] {
         let minutes = announced(&format!("run --file s.toml --protocol raft-rs --scenario {flags}"), " min");
         assert!(range.contains(&minutes), "{flags}: {minutes}");
     }
+
+    // Each of two sizes elects a leader, is probed for 5 s, and has seven more commands of 400 ms.
+    let seconds = announced("run --file s.toml --protocol raft-rs --scenario far_sizes", " s");
+    assert!((15.0..24.0).contains(&seconds), "{seconds}");
 }
 
 #[test]

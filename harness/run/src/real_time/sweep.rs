@@ -166,7 +166,7 @@ fn shape_of_round(closed: &ClosedStage, clients: usize, sweep: &Sweep) -> Result
     let first = BlockShape::round(clients, probe_commands(clients, 0.0));
     let mut waits = closed.probe(first)?;
     let probe = BlockShape::round(clients, probe_commands(clients, waits.implied_per_s(clients)));
-    if probe.commands > first.commands {
+    if probe.commands > 2 * first.commands {
         waits = closed.probe(probe)?;
     }
 
