@@ -22,7 +22,10 @@ phase = [{ kind = "steady", duration_s = 0.3, rate_per_s = 300 }]
 name = "counted"
 measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1], warm_up_commits = 5, commits = 20 }
 "#;
+/// The rule that keeps blocks short, because a p99 needs many requests.
+const WITHOUT_P99: &str = "[[rule]]\nmetric = 'response_ns_p99'\neffect = 'ignore'";
 const POLICY: &str = r#"
+keep_default_rules = true
 [scenarios]
 files = ["../scenarios.toml"]
 [exact]
@@ -67,7 +70,7 @@ impl Loss {
     /// Returns the setting that plants the loss, its value in the head, and the words for what must be worse.
     fn planted(self) -> (Tunable, f64, &'static str) {
         match self {
-            Loss::Work => (WORK, 2_000.0, "CPU/commit"),
+            Loss::Work => (WORK, 500.0, "CPU/commit"),
             Loss::Wait | Loss::Version => (DELAY, 40_000.0, "p50"),
             Loss::Tail => (TAIL_SHARE, 10.0, "p99"),
             Loss::Failures => (FAILING, 10.0, "success"),
@@ -119,13 +122,14 @@ impl Cell {
     }
 
     fn compare(self) -> Output {
-        let place = Place::with_policy(POLICY);
+        let rule = if self.loss == Loss::Tail { "" } else { WITHOUT_P99 };
+        let place = Place::with_policy(&format!("{POLICY}{rule}"));
         std::fs::write(place.path().join("scenarios.toml"), SCENARIOS).unwrap();
         std::fs::write(place.path().join(".gitignore"), "/home\n").unwrap();
 
         let (scenario, tier) =
             if self.loss == Loss::Messages { ("counted", "exact") } else { ("timed", "paired") };
-        let run = format!("run -q --no-history --file scenarios.toml --scenario {scenario}");
+        let run = format!("run --no-history --file scenarios.toml --scenario {scenario}");
         let base = self.install(&place, false);
         if self.route == Route::Gate {
             place.git("init --quiet");
@@ -146,7 +150,7 @@ impl Cell {
                 format!("gate {head} --base HEAD^ --tier {tier}")
             }
         };
-        beside_busy_loops(self.is_busy, || place.run(&command))
+        beside_busy_loops(self.is_busy, || place.run(&format!("{command} --verbose")))
     }
 
     fn assert_blocked(self) {
