@@ -9,12 +9,10 @@ use protocol_core::{Command, CommandId, ReplicaId, Slot};
 use super::planted::{Fate, Planted};
 use super::settings::{ALLOCATION_BYTES, growing_work_ns};
 use super::shared_log::SharedLog;
-use crate::machine::{fixed_computation_ns, thread_cpu_ns};
+use crate::machine::thread_cpu_ns;
 
 /// The interval at which followers read the shared log.
 const CATCH_UP_INTERVAL_NS: u64 = 10_000_000;
-/// The approximate duration of the fixed computation.
-const COMPUTATION_NS: u64 = 35_000;
 
 /// The services that a node needs from the library's driver, the program or the server around it.
 pub(super) trait Host {
@@ -74,8 +72,6 @@ pub(super) struct Node<Log> {
     /// The numbers of requested and of completed flushes.
     syncs: u64,
     synced: u64,
-    /// Planted work that is not done yet.
-    owed_ns: u64,
     served: u64,
     next_slot: u64,
     /// The end of the last command's service time.
@@ -97,7 +93,6 @@ impl<Log: SharedLog> Node<Log> {
             held: Default::default(),
             syncs: 0,
             synced: 0,
-            owed_ns: 0,
             served: 0,
             next_slot: 0,
             occupied_until_ns: 0,
@@ -253,13 +248,12 @@ impl<Log: SharedLog> Node<Log> {
 
     fn work(&mut self, commands: u64) {
         let is_old = self.served >= self.planted.young_commands;
-        self.owed_ns += self.planted.work_ns[usize::from(is_old)] * commands;
+        let work_ns = self.planted.work_ns[usize::from(is_old)] * commands;
 
         if self.planted.is_virtual {
-            (0..self.owed_ns / COMPUTATION_NS).for_each(|_| _ = fixed_computation_ns());
-            self.owed_ns %= COMPUTATION_NS;
+            multiply(work_ns);
         } else {
-            burn_cpu(std::mem::take(&mut self.owed_ns));
+            burn_cpu(work_ns);
         }
     }
 
@@ -356,6 +350,12 @@ impl<Log: SharedLog> Node<Log> {
             host.sync(self.syncs, &held.command);
         }
     }
+}
+
+/// Computes for about `ns` without reading a clock, so that its instructions repeat. Each step takes four cycles.
+fn multiply(ns: u64) {
+    let step = |state: u64, _| state.wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(1);
+    black_box((0..ns).fold(black_box(1), step));
 }
 
 /// Spends `cpu_ns` of CPU time. Time without a core does not count if the system reports the thread's CPU time.

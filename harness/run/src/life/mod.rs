@@ -10,6 +10,7 @@
 mod noise;
 mod numbers;
 mod real_time;
+mod sensitivity;
 mod virtual_time;
 
 use std::path::Path;
@@ -65,8 +66,7 @@ pub(crate) fn run(
     let commands = span.commands.map_or_else(|| default_commands(job), Ok)?;
     let simulated =
         job.has_simulated_life().then(|| minima_of_lives(span, progress, live, record)).transpose()?;
-    // A closed loop adapts to a protocol that is too slow for the simulated load.
-    let life = match simulated.filter(|life| !life.was_overloaded || !life.safety.violations.is_empty()) {
+    let life = match simulated.filter(|life| !needs_closed_loop(life) || !life.safety.violations.is_empty()) {
         Some(life) => life,
         None => {
             record.lived_once = true;
@@ -88,6 +88,12 @@ pub(crate) fn run(
     Ok(())
 }
 
+/// Returns whether a simulated life must give way to a closed loop, which adapts to a slow protocol. Commands that are not
+/// served pile up, which would look like ageing.
+fn needs_closed_loop(life: &Life) -> bool {
+    life.was_overloaded || life.has_unserved_commands
+}
+
 /// Returns the per-slice minima of all lives, and records the function that caused the longest pause.
 fn minima_of_lives(
     span: Lifespan,
@@ -103,7 +109,7 @@ fn minima_of_lives(
     let mut profiled = None;
     let mut lives = vec![life.clone()];
     for number in 2..=LIVES {
-        if life.was_overloaded || !life.safety.violations.is_empty() || interrupt::requested() {
+        if needs_closed_loop(&life) || !life.safety.violations.is_empty() || interrupt::requested() {
             return Ok(life);
         }
         progress.step(&format!("run {number} of {LIVES}"));
@@ -116,6 +122,8 @@ fn minima_of_lives(
         record.paused_in.clone_from(&again.profiled_function);
         lives.push(again);
     }
+    life.dampen_computations(sensitivity::to_machine_speed(&lives));
+
     let resolution_ns = noise::resolution_ns(&lives);
     if longest(&life).is_some_and(|pause| pause.ns < resolution_ns) {
         record.pause_below_ns = Some(resolution_ns as u64);

@@ -31,6 +31,9 @@ pub struct Life {
     pub planned_commands: u64,
     /// Whether the protocol did not commit its load, which can end the life early.
     pub was_overloaded: bool,
+    /// Whether a command failed or got no answer. Only gossip may miss a replica, so its lives never have this.
+    #[serde(default)]
+    pub has_unserved_commands: bool,
     /// The time of each slice, in nanoseconds.
     pub slices_ns: Vec<f64>,
     /// The time of a fixed computation before each slice. It is empty in real time.
@@ -131,6 +134,14 @@ impl Life {
         slices.map(of_slice).sum::<f64>() / commands.max(1) as f64
     }
 
+    /// Reduces the swings of the fixed computation to those that the slices follow.
+    pub(super) fn dampen_computations(&mut self, sensitivity: f64) {
+        let Some(usual_ns) = self.computation_ns() else { return };
+        for ns in &mut self.computations_ns {
+            *ns = usual_ns * (*ns / usual_ns).powf(sensitivity);
+        }
+    }
+
     /// Returns the median time of the fixed computation, if it was measured.
     pub fn computation_ns(&self) -> Option<f64> {
         median(&mut self.computations_ns.clone()).filter(|&ns| ns > 0.0)
@@ -174,7 +185,7 @@ impl Life {
 }
 
 /// Returns the median of the values near an index.
-fn local_median(values: &[f64], index: usize) -> f64 {
+pub(super) fn local_median(values: &[f64], index: usize) -> f64 {
     let near = index.saturating_sub(NEIGHBOURS)..values.len().min(index + NEIGHBOURS + 1);
     median(&mut values[near].to_vec()).unwrap_or_default()
 }

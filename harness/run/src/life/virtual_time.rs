@@ -72,13 +72,12 @@ pub fn simulated_life(
     before_slice(life.slices_ns.len());
     life.age_ns = (clients.now().0 - born.0) as f64;
 
-    // Only gossip may miss a replica. Other commands that are not served pile up, which would look like ageing.
     if job.protocol.descriptor().order != Order::Set && !life.was_overloaded {
         let limit = clients.now() + CLIENT_TIMEOUT;
         while clients.open() > 0 && clients.run_until_answer(limit) {
             failed += count_failed(&mut clients);
         }
-        life.was_overloaded = failed + clients.open() > 0;
+        life.has_unserved_commands = failed + clients.open() > 0;
     }
     life.safety = clients.check()?;
     Ok(life)

@@ -65,7 +65,7 @@ fn simulated(plan: &mut Plan) {
         ]);
     plan.add(pausing);
 
-    // Ageing has its own life, because work blurs a pause. Its work is a computation, whose time is the machine's.
+    // Ageing has its own life, because work blurs a pause. The time of its work is the machine's.
     let ageing_percent = plan.parameters.get(AGEING);
     let ageing = Experiment::new(plan.site, "ageing", life(LENGTH, PATIENT_TIMEOUT_MS))
         .planting([(WORK, 50.0), (AGEING, ageing_percent), (YOUNG_COMMANDS, LENGTH / 2.0)])
