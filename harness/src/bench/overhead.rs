@@ -18,7 +18,7 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::job::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_stats::{PairedShift, hodges_lehmann, hodges_lehmann_interval, order};
+use consensus_bench_stats::{PairedShift, Round, hodges_lehmann, hodges_lehmann_interval};
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
 use criterion::measurement::WallTime;
@@ -196,15 +196,14 @@ impl OverheadBench<'_> {
         let adapter = if runs[1] { Some(launch_checked(job, logs.path())?) } else { None };
         let mut blocks: Vec<(u64, [f64; 2])> = Vec::new();
         time_rounds(group, name, self.clients, shows_output, |commands| {
-            let mut took = [Duration::ZERO; 2];
-            for turn in order(2, blocks.len() as u64, SEED) {
-                took[turn] = match (turn, &mut bare, &adapter) {
-                    (0, Some(commit), _) => commit(commands),
-                    (1, _, Some(stage)) => checked_round(stage, self.clients, commands)?.0,
-                    _ => continue,
-                };
-            }
-            blocks.push((commands, took.map(|took| took.as_nanos() as f64 / commands as f64)));
+            let round = Round { sides: 2, number: blocks.len() as u64, seed: SEED };
+            let took = round.run(|turn| match (turn, &mut bare, &adapter) {
+                (0, Some(commit), _) => Ok(commit(commands)),
+                (1, _, Some(stage)) => checked_round(stage, self.clients, commands).map(|(took, _)| took),
+                _ => Ok(Duration::ZERO),
+            })?;
+
+            blocks.push((commands, [took[0], took[1]].map(|took| took.as_nanos() as f64 / commands as f64)));
             Ok(took[side])
         })?;
         // Blocks whose length differs from the last block's belong to the warm-up.

@@ -1,7 +1,6 @@
 //! The one runner of comparisons. A round measures one block of every side, in a random order that the next round
 //! reverses. Comparisons alternate round by round, so drift affects all sides and all comparisons equally.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -11,13 +10,13 @@ use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_process::child::{ChildError, ask};
 use consensus_bench_run::workloads::PLAIN_SEED;
-use consensus_bench_stats::{median, order};
+use consensus_bench_stats::{Round, median};
 use protocol_core::locked;
 
 use super::block::{Block, TIMEOUT_MS};
 use super::decision::{MeasuredRounds, PairedResult, RoundReadings, decide};
 use super::fresh_files::FreshFiles;
-use super::plan::{ComparisonLoad, PairedComparison, SIDES, SamplingPlan, Start};
+use super::plan::{ComparisonLoad, PairedComparison, SamplingPlan, Start};
 use super::row_block::Readings;
 use super::{lives, workloads};
 use crate::request::{BlockLoad, ChildRequest, RowBlock};
@@ -86,8 +85,7 @@ pub fn record_rounds(
     let blocks = CalibratedBlocks::new(spec, files, plan, slowdowns)?;
     let round = |number: usize| {
         progress(&format!("{} with itself, round {} of {rounds}", spec.name, number + 1));
-        let round =
-            blocks.round_on(last_core(), number as u64, &order(slowdowns.len(), number as u64, plan.seed))?;
+        let round = blocks.round(last_core(), number as u64, plan.seed)?;
         Ok(round.into_iter().map(|readings| readings.block).collect())
     };
     (0..rounds).map(round).collect()
@@ -128,7 +126,7 @@ fn run_until_decided<'a>(
         }
         let blocks = blocks.as_ref().map_err(Clone::clone);
         let measure = |blocks: &CalibratedBlocks<'_>| {
-            let round = blocks.round_on(core, number, &order(SIDES, number, plan.seed))?;
+            let round = blocks.round(core, number, plan.seed)?;
             blocks.require_answers(BASE, &round[BASE].block, plan)?;
             blocks.require_answers(HEAD, &round[HEAD].block, plan).map(|()| round)
         };
@@ -240,16 +238,16 @@ impl<'a> CalibratedBlocks<'a> {
         let mut blocks = of(MIN_COMMITS);
         for commits in PILOT_COMMITS.into_iter().filter(|_| matches!(kind, LoadKind::Closed { .. })) {
             let pilot = again_after_a_stall(|| {
-                let pilot = of(commits).pilot()?;
+                let pilot = of(commits).pilot(BASE)?;
                 // The head runs even so, because it may fail or violate a guarantee.
-                let of_head = |stalls| of(commits).round(&[HEAD]).and(Err(stalls));
+                let of_head = |stalls| of(commits).pilot(HEAD).and(Err(stalls));
                 of(commits).require_answers(BASE, &pilot, plan).or_else(of_head).map(|()| pilot)
             })?;
             let mut per_s = pilot.throughput_per_s;
             // Another protocol may be a thousand times slower, and would not finish a block of the base.
             if spec.has_two_protocols() {
                 let of_head = again_after_a_stall(|| {
-                    let pilot = of(commits).round(&[HEAD])?.remove(0).block;
+                    let pilot = of(commits).pilot(HEAD)?;
                     of(commits).require_answers(HEAD, &pilot, plan).map(|()| pilot)
                 })?;
                 per_s = per_s.min(MAX_BLOCK_STRETCH * of_head.throughput_per_s);
@@ -267,7 +265,7 @@ impl<'a> CalibratedBlocks<'a> {
                 }
                 LoadKind::Closed { .. } => block.cpu_ns_per_commit,
             };
-            let pilots = (0..PILOT_BLOCKS).map(|_| blocks.pilot()).collect::<Result<Vec<_>, _>>()?;
+            let pilots = (0..PILOT_BLOCKS).map(|_| blocks.pilot(BASE)).collect::<Result<Vec<_>, _>>()?;
             let cost_ns = median(&mut pilots.into_iter().filter_map(cpu_ns).collect::<Vec<_>>());
             let iterations = cost_ns.unwrap_or_default() / burn_ns();
             blocks.burns = slowdowns.iter().map(|share| (share * iterations).round() as u64).collect();
@@ -293,53 +291,47 @@ impl<'a> CalibratedBlocks<'a> {
         }
     }
 
-    fn pilot(&self) -> Result<Block, ComparisonError> {
-        Ok(self.round(&[BASE])?.remove(0).block)
+    /// Measures one side alone.
+    fn pilot(&self, side: usize) -> Result<Block, ComparisonError> {
+        let program = self.files.for_round(&self.setup(side).program, 0)?;
+        let core = last_core().filter(|_| self.is_duet());
+        Ok(run_concurrently(core, &[side], |side| self.measure(side, &program)).remove(0)?.block)
     }
 
     fn is_duet(&self) -> bool {
         matches!(self.load, BlockLoad::Saturated { .. })
     }
 
-    fn round(&self, sides: &[usize]) -> Result<RoundReadings, ComparisonError> {
-        self.round_on(last_core(), 0, sides)
+    /// Measures all sides in turns, or at once on `core` in a duet, with the files of the round `number`.
+    fn round(&self, core: Option<usize>, number: u64, seed: u64) -> Result<RoundReadings, ComparisonError> {
+        let round = Round { sides: self.burns.len(), number, seed };
+        let copy = |side| self.files.for_round(&self.setup(side).program, number);
+        let programs = (0..round.sides).map(copy).collect::<Result<Vec<_>, _>>()?;
+        let measure = |side: usize| self.measure(side, &programs[side]);
+
+        let answers = if self.is_duet() {
+            let mut answers = run_concurrently(core, &round.order(), |side| (side, measure(side)));
+            answers.sort_by_key(|(side, _)| *side);
+            answers.into_iter().map(|(_, answer)| answer).collect()
+        } else {
+            round.run(|side| match measure(side) {
+                // After the head has failed, the base shows whose failure it is.
+                failure @ Err(ComparisonError::Head(SideFailure::Failed, _)) => Ok(failure),
+                answer => answer.map(Ok),
+            })?
+        };
+
+        let error = ComparisonError::first_of(answers.iter().filter_map(|answer| answer.clone().err()));
+        error.map_or_else(|| answers.into_iter().collect(), Err)
     }
 
-    /// Measures these sides in this order, or at once on `core` in a duet, with the files of the round `number`. Returns
-    /// their blocks in the order of the sides' indices.
-    fn round_on(
-        &self,
-        core: Option<usize>,
-        number: u64,
-        sides: &[usize],
-    ) -> Result<RoundReadings, ComparisonError> {
-        let copy = |&side: &usize| Ok((side, self.files.for_round(&self.setup(side).program, number)?));
-        let programs = sides.iter().map(copy).collect::<Result<BTreeMap<_, _>, ComparisonError>>()?;
-        let is_duet = self.is_duet();
-        let core = core.filter(|_| self.is_duet());
-        let mut blocks = Vec::new();
-        let mut error = None;
-        for at_once in sides.chunks(if is_duet { sides.len() } else { 1 }) {
-            let measure = |side| {
-                self.request(side, &programs[&side]).map_err(|error| {
-                    ComparisonError::between([&self.spec.base, &self.spec.head], side, error)
-                })
-            };
-            let answers = run_concurrently(core, at_once, measure);
-            // A block that Ctrl-C cut short is not a measurement, and its failure does not count.
-            if interrupt::requested() {
-                return Err(ComparisonError::Interrupted);
-            }
-            let errors = answers.iter().filter_map(|one| one.clone().err());
-            error = ComparisonError::first_of(error.into_iter().chain(errors));
-            // After the head has failed, the base shows whose failure it is.
-            if !matches!(error, None | Some(ComparisonError::Head(SideFailure::Failed, _))) {
-                break;
-            }
-            blocks.extend(at_once.iter().zip(answers.into_iter().flatten()));
+    fn measure(&self, side: usize, program: &Path) -> Result<Readings, ComparisonError> {
+        let answer = self.request(side, program);
+        // A block that Ctrl-C cut short is not a measurement, and its failure does not count.
+        if interrupt::requested() {
+            return Err(ComparisonError::Interrupted);
         }
-        blocks.sort_by_key(|(side, _)| **side);
-        error.map_or_else(|| Ok(blocks.into_iter().map(|(_, block)| block).collect()), Err)
+        answer.map_err(|error| ComparisonError::between([&self.spec.base, &self.spec.head], side, error))
     }
 
     /// Returns the setup of a side. All sides after the head are the base again.

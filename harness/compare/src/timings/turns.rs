@@ -7,13 +7,14 @@
 //!
 //! A cluster with a backlog keeps its turn.
 
+use std::convert::Infallible;
 use std::path::Path;
 
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::job_process::JobProcess;
-use consensus_bench_stats::order;
+use consensus_bench_stats::Round;
 
 /// Runs the jobs of one scenario interleaved. `keep` gets each row with the index of its job as soon as it has ended, while no
 /// load runs. A child's failure is recorded in its row.
@@ -33,11 +34,11 @@ pub fn run_in_turns(
     progress.step("starting all clusters");
     children.iter_mut().for_each(JobProcess::wait);
     let seed = jobs.first().map_or(0, |(_, job)| job.scenario.seed);
-    for round in 0.. {
-        for index in order(children.len(), round, seed) {
+    for number in 0.. {
+        let Ok(_) = Round { sides: jobs.len(), number, seed }.run(|index| {
             let child = &mut children[index];
             if child.is_running() {
-                progress.step(&format!("{}, round {}", jobs[index].1.name, round + 1));
+                progress.step(&format!("{}, round {}", jobs[index].1.name, number + 1));
                 child.start_turn();
                 // The child also computes its result before the next child's turn.
                 child.wait();
@@ -45,7 +46,8 @@ pub fn run_in_turns(
             if let Some(row) = child.take_row() {
                 keep(index, row);
             }
-        }
+            Ok::<(), Infallible>(())
+        });
         if !children.iter().any(JobProcess::is_running) {
             break;
         }

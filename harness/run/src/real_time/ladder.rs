@@ -23,7 +23,7 @@ use std::collections::VecDeque;
 
 use consensus_bench_data::results::SERVED_SHARE;
 use consensus_bench_data::scenario::{KneeSearch, Phase, Target};
-use consensus_bench_stats::order;
+use consensus_bench_stats::Round;
 
 use super::rung::{MIN_SUCCESS_FOR_CAPACITY, Probe, ProbeCriteria, Rung};
 
@@ -327,8 +327,8 @@ impl Ladder {
         let too_sparse = rates.iter().filter(|rate| *rate * self.limits.probe_s < MIN_REQUESTS).count();
         rates.drain(..too_sparse.min(rates.len().saturating_sub(2)));
         for round in 0..self.rounds() {
-            let indices = order(rates.len(), round as u64, self.seed).into_iter().enumerate();
-            self.steps.extend(indices.map(|(turn, index)| PlannedProbe {
+            let order = Round { sides: rates.len(), number: round as u64, seed: self.seed }.order();
+            self.steps.extend(order.into_iter().enumerate().map(|(turn, index)| PlannedProbe {
                 rate_per_s: rates[index],
                 duration_s: self.limits.probe_s,
                 begins_round: turn == 0,

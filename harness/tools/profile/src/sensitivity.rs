@@ -11,7 +11,7 @@ use consensus_bench_load::ledger::Times;
 use consensus_bench_run::ClosedStage;
 use consensus_bench_run::block::{BlockShape, MeasuredBlock, measure_closed, require_safe};
 use consensus_bench_run::job::Job;
-use consensus_bench_stats::{bootstrap_interval, order};
+use consensus_bench_stats::{Round, bootstrap_interval};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -63,19 +63,16 @@ impl Sensitivity {
             if interrupt::requested() {
                 return Ok(None);
             }
-            let round = |more: bool| -> Result<Option<[f64; 3]>, ProfileError> {
-                closed.burn(if more { iterations } else { 0 });
+            let measure = |side: usize| -> Result<Option<[f64; 3]>, ProfileError> {
+                closed.burn(if side == 1 { iterations } else { 0 });
                 let MeasuredBlock { block, cpu_ns_per_commit, .. } =
                     measure_closed(&closed, BlockShape::round(clients, commands))?;
                 let p99_ns = block.requests.response.quantile(0.99);
                 Ok(cpu_ns_per_commit.map(|cpu| [cpu, block.throughput_per_s().recip(), p99_ns]))
             };
-            let mut sides = [None, None];
-            for side in order(sides.len(), pair, job.scenario.seed) {
-                sides[side] = round(side == 1)?;
-            }
+            let sides = Round { sides: 2, number: pair, seed: job.scenario.seed }.run(measure)?;
 
-            let [Some(without), Some(with)] = sides else { return Ok(None) };
+            let [Some(without), Some(with)] = sides[..] else { return Ok(None) };
             let [cpu, time, p99] = std::array::from_fn(|of| (with[of] / without[of]).ln());
             ratios.push(LogRatios { cpu, time, p99 });
         }

@@ -9,7 +9,7 @@ use consensus_bench_data::results::{Better, Effect};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::runner::RunError;
-use consensus_bench_stats::order;
+use consensus_bench_stats::Round;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -151,22 +151,27 @@ pub fn side_by_side(
     let mut blocks = Blocks::default();
     while refused.is_none() && blocks.wants_round(length.rounds) {
         let number = blocks.rounds.len() as u64;
-        let mut round = [None, None];
-        for side in order(round.len(), number, length.seed) {
+        let round = Round { sides: 2, number, seed: length.seed }.run(|side| {
             match trial.block([base, changed][side], length.block, length.seed.wrapping_add(number)) {
-                Ok(sample) => round[side] = Some(sample),
-                Err(TrialError::Run(RunError::Unsafe(how))) if side == HEAD => {
-                    return Ok(blocks.judge(trial, Some(format!("SAFETY VIOLATION: {how}"))));
-                }
-                Err(TrialError::Run(RunError::Unsafe(how))) => return Err(TrialError::UnsafeBase(how)),
+                Ok(sample) => Ok(Some(sample)),
+                Err(error @ TrialError::Run(RunError::Unsafe(_))) => Err((side, error)),
                 Err(error) if error.is_the_settings_doing() => {
                     blocks.failed[side] += 1;
                     blocks.last_failure[side] = Some(error.to_string());
+                    Ok(None)
                 }
-                Err(error) => return Err(error),
+                Err(error) => Err((side, error)),
             }
+        });
+
+        match round {
+            Ok(mut samples) => blocks.rounds.push([BASE, HEAD].map(|side| samples[side].take())),
+            Err((HEAD, TrialError::Run(RunError::Unsafe(how)))) => {
+                return Ok(blocks.judge(trial, Some(format!("SAFETY VIOLATION: {how}"))));
+            }
+            Err((_, TrialError::Run(RunError::Unsafe(how)))) => return Err(TrialError::UnsafeBase(how)),
+            Err((_, error)) => return Err(error),
         }
-        blocks.rounds.push(round);
         if let (Some(how), 0) = (&blocks.last_failure[HEAD], blocks.failed[BASE]) {
             refused = Some(format!("it does not commit: {how}"));
         }
