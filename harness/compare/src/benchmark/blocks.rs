@@ -39,6 +39,15 @@ pub(crate) struct Blocks {
     pub(crate) quantities: Vec<(BlockQuantity, String)>,
 }
 
+impl Blocks {
+    /// Returns the reason why an open loop's p99 is not among the quantities, if it is not.
+    pub(crate) fn why_without_p99(&self) -> Option<String> {
+        let ComparisonLoad::Timed(LoadKind::Open { rate_per_s }) = self.load else { return None };
+        (rate_per_s < MIN_P99_RATE_PER_S)
+            .then(|| format!("its p99 is not compared, because that needs {MIN_P99_RATE_PER_S} requests/s"))
+    }
+}
+
 /// A scenario in real time, with what its blocks depend on.
 pub(crate) struct TimedScenario<'a> {
     pub(crate) scenario: &'a Scenario,
@@ -261,6 +270,20 @@ mod tests {
         assert_eq!(load("resources", Order::Total), LoadKind::Open { rate_per_s: 20_000.0 });
         let overloaded = block_load(&scenarios.take("stress").unwrap(), false, false);
         assert_eq!(overloaded, LoadKind::Closed { clients: 256 });
+    }
+
+    #[test]
+    fn a_p99_is_compared_or_has_a_reason() {
+        for (rate_per_s, is_compared) in [(50.0, false), (100.0, true)] {
+            let mut scenario = Scenarios::of_profile("quick").unwrap().take("low_load").unwrap();
+            scenario.phases.iter_mut().for_each(|phase| phase.rate_per_s = rate_per_s);
+            let timed =
+                TimedScenario { scenario: &scenario, stored: None, is_gossip: false, is_library: true };
+
+            let blocks = timed.blocks().unwrap().remove(0);
+            assert_eq!(blocks.quantities.iter().any(|(one, _)| *one == BlockQuantity::P99), is_compared);
+            assert_eq!(blocks.why_without_p99().is_none(), is_compared);
+        }
     }
 
     #[test]

@@ -48,6 +48,8 @@ impl Pairing {
             }
             let before = timings.len();
             for blocks in all.unwrap_or_default() {
+                found.timings.notes.extend(blocks.why_without_p99().map(|reason| format!("{row}: {reason}")));
+
                 let judged =
                     blocks.quantities.iter().filter_map(|(one, metric)| ruled(&row, *one, metric, options));
                 let (quantities, blanks) = judged.unzip();
