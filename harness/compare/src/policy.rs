@@ -528,9 +528,15 @@ impl PolicyRule {
     }
 
     fn matches(&self, tier: Tier, row: &str, metric: &str) -> bool {
+        // The plain name of a count stands for it in every cell and episode.
+        let names_quantity = || tier == Tier::Exact && self.names_quantity_of(metric);
         self.tier.is_none_or(|own| own == tier)
             && self.matches_row(row)
-            && matches_pattern(&self.metric, metric)
+            && (matches_pattern(&self.metric, metric) || names_quantity())
+    }
+
+    fn names_quantity_of(&self, metric: &str) -> bool {
+        Quantity::named(&self.metric).is_some_and(|named| named == Key::parse(metric).quantity())
     }
 
     /// Returns whether the rule matches a row. Rows are named `scenario/protocol`, with a further part if there are

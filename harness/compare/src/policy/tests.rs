@@ -33,6 +33,15 @@ fn policy_reads_the_same_in_every_encoding() {
 }
 
 #[test]
+fn the_plain_name_of_a_count_stands_for_all_its_cells() {
+    let policy = parse("[[rule]]\nmetric = 'bytes_per_commit'\ntolerance = 0.01").unwrap();
+    let tolerance = |metric| policy.ruling(Tier::Exact, "cost/raft-rs", metric).tolerance;
+
+    assert_eq!(tolerance("lan_replicas_3_clients_1_bytes_per_commit"), 0.01);
+    assert_eq!(tolerance("lan_replicas_3_clients_1_allocated_bytes_per_commit"), 0.02);
+}
+
+#[test]
 fn last_matching_rule_that_sets_a_key_wins() {
     let policy = parse(
         r#"
