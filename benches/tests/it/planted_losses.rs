@@ -19,6 +19,10 @@ name = "timed"
 timeout_ms = 600
 phase = [{ kind = "steady", duration_s = 0.3, rate_per_s = 300 }]
 [[scenario]]
+name = "sparse"
+timeout_ms = 600
+phase = [{ kind = "steady", duration_s = 0.5, rate_per_s = 90 }]
+[[scenario]]
 name = "counted"
 measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1], warm_up_commits = 5, commits = 20 }
 "#;
@@ -39,6 +43,8 @@ enum Loss {
     /// A longer wait for one request in ten.
     Tail,
     Failures,
+    /// Failures that are too seldom for a short block.
+    LateFailures,
     Messages,
     /// A new version, which waits longer.
     Version,
@@ -74,6 +80,7 @@ impl Loss {
             Loss::Wait | Loss::Version => (DELAY, 40_000.0, "p50"),
             Loss::Tail => (TAIL_SHARE, 10.0, "p99"),
             Loss::Failures => (FAILING, 10.0, "success"),
+            Loss::LateFailures => (FAILING, 3.0, "success"),
             Loss::Messages => (MESSAGES, 3.0, "messages"),
         }
     }
@@ -127,8 +134,11 @@ impl Cell {
         std::fs::write(place.path().join("scenarios.toml"), SCENARIOS).unwrap();
         std::fs::write(place.path().join(".gitignore"), "/home\n").unwrap();
 
-        let (scenario, tier) =
-            if self.loss == Loss::Messages { ("counted", "exact") } else { ("timed", "paired") };
+        let (scenario, tier) = match self.loss {
+            Loss::Messages => ("counted", "exact"),
+            Loss::LateFailures => ("sparse", "paired"),
+            _ => ("timed", "paired"),
+        };
         let run = format!("run --no-history --file scenarios.toml --scenario {scenario}");
         let base = self.install(&place, false);
         if self.route == Route::Gate {
@@ -218,6 +228,11 @@ fn a_new_tail_is_blocked_at_a_low_rate() {
 #[test]
 fn new_failures_are_blocked() {
     check(Loss::Failures, System::Library, Route::Compare, false);
+}
+
+#[test]
+fn failures_that_short_blocks_never_reach_are_blocked() {
+    check(Loss::LateFailures, System::Library, Route::Baseline, false);
 }
 
 #[test]

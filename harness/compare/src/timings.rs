@@ -9,6 +9,7 @@ mod decision;
 mod fresh_files;
 pub mod fresh_life;
 mod lives;
+mod long_blocks;
 mod pauses;
 mod plan;
 mod quantity;

@@ -35,6 +35,8 @@ const GOSSIP_TIMING: TimingConfig =
 pub(crate) struct Blocks {
     pub(crate) cluster: Scenario,
     pub(crate) load: ComparisonLoad,
+    /// The length of the measured phases that the blocks stand for, in seconds, if the scenario has any.
+    pub(crate) whole_s: Option<f64>,
     /// Each quantity, with the name of the scenario's metric that it represents.
     pub(crate) quantities: Vec<(BlockQuantity, String)>,
 }
@@ -116,7 +118,7 @@ impl TimedScenario<'_> {
     /// Returns blocks on the scenario's cluster. All clusters have one name, so that scenarios can share equal blocks.
     fn with(&self, load: ComparisonLoad, quantities: &[BlockQuantity]) -> Blocks {
         let quantities = quantities.iter().map(|one| (*one, one.metric.to_string())).collect();
-        Blocks { cluster: self.scenario.cluster(COMMIT), load, quantities }
+        Blocks { cluster: self.scenario.cluster(COMMIT), load, whole_s: None, quantities }
     }
 
     /// Returns the load that saturates the cluster. The sides can share a core only if the cluster waits for neither a
@@ -167,6 +169,7 @@ impl TimedScenario<'_> {
             all.push(Blocks {
                 cluster: Scenario { network, storage, ..self.scenario.cluster(COMMIT) },
                 load: ComparisonLoad::Saturated(clients),
+                whole_s: None,
                 quantities: vec![(BlockQuantity::CPU, part.metric_in_durable_work())],
             });
         }
@@ -178,6 +181,7 @@ impl TimedScenario<'_> {
         let of_size = |&replicas: &usize| Blocks {
             cluster: Scenario { replicas, ..self.scenario.cluster(COMMIT) },
             load,
+            whole_s: None,
             quantities: [
                 (BlockQuantity::THROUGHPUT, metric::BEST_PER_S),
                 (BlockQuantity::SUCCESS, metric::SUCCESS_RATIO),
@@ -196,6 +200,7 @@ impl TimedScenario<'_> {
         let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= MIN_P99_RATE_PER_S);
         quantities.extend(has_tail.then_some(BlockQuantity::P99));
         let mut blocks = self.with(ComparisonLoad::Timed(load), &quantities);
+        blocks.whole_s = Some(self.scenario.measured_phases().map(|phase| phase.duration_s).sum());
         if matches!(load, LoadKind::Open { .. }) {
             let &Scenario { arrivals, timeout_ms, max_in_flight, .. } = self.scenario;
             blocks.cluster = Scenario { arrivals, timeout_ms, max_in_flight, ..blocks.cluster };
@@ -228,6 +233,7 @@ fn outage_blocks(row: &ScenarioResult) -> Option<Blocks> {
     Some(Blocks {
         cluster,
         load: ComparisonLoad::Fixed(BlockLoad::Fault, for_s + FAULT_MARGINS_S.0 + FAULT_MARGINS_S.1),
+        whole_s: None,
         quantities: vec![(BlockQuantity::OUTAGE, OUTAGE.to_string())],
     })
 }

@@ -58,6 +58,7 @@ impl Pairing {
                     name: row.clone(),
                     cluster: blocks.cluster,
                     load: blocks.load,
+                    whole_s: blocks.whole_s,
                     quantities,
                     base,
                     head,

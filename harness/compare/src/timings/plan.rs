@@ -39,6 +39,8 @@ const LIFE_S: f64 = 3.0;
 const MIN_REQUESTS: f64 = 12.0;
 /// The fewest requests for a p99. With fewer, the p99 of many blocks would miss a tail of 2 %.
 const MIN_P99_REQUESTS: f64 = 300.0;
+/// The longest block, in seconds. The pairs that confirm a loss then fit into the default time limit.
+const MAX_LONG_BLOCK_S: f64 = 30.0;
 
 /// A paired comparison: a cluster, its load, the sides and the quantities to judge.
 #[derive(Clone, Debug)]
@@ -49,6 +51,8 @@ pub struct PairedComparison {
     pub cluster: Scenario,
     /// The load.
     pub load: ComparisonLoad,
+    /// The length of the measured phases that the blocks stand for, in seconds, if the scenario has any.
+    pub whole_s: Option<f64>,
     /// The quantities to judge.
     pub quantities: Vec<BlockQuantity>,
     /// The base.
@@ -62,6 +66,8 @@ pub struct PairedComparison {
 pub enum ComparisonLoad {
     /// A load that lasts for the plan's block length.
     Timed(LoadKind),
+    /// A load that lasts for this many seconds, and so has what happens only late or seldom.
+    Long(LoadKind, f64),
     /// A closed loop with this many clients for the plan's block length, with all sides at once on one core. This
     /// requires replicas in one process.
     Saturated(usize),
@@ -249,15 +255,18 @@ impl SamplingPlan {
     /// Returns the estimated duration of the first screening of the comparisons.
     pub fn estimated_duration(&self, comparisons: &[PairedComparison]) -> Duration {
         let start = if self.has_servers { SERVER_START_TIME } else { START_TIME };
-        let block = |one: &PairedComparison| {
+        let pair = |one: &PairedComparison, block_s: f64| {
             let waiting_s = DELAYS_PER_BLOCK * one.cluster.network.delay_ms / 1e3;
-            start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION) + waiting_s)
+            (start + Duration::from_secs_f64(block_s * (1.0 + OVERHEAD_FRACTION) + waiting_s)) * SIDES as u32
         };
         let pairs = |one: &PairedComparison| match one.load {
             ComparisonLoad::Workload { start: Start::Brief, .. } => BRIEF_PAIRS,
             _ => self.policy.screen_pairs,
         };
-        comparisons.iter().map(|one| block(one) * (SIDES * pairs(one)) as u32).sum()
+
+        let usual = comparisons.iter().map(|one| pair(one, self.block_s(one)) * pairs(one) as u32);
+        let long = comparisons.iter().filter_map(|one| Some(pair(one, self.long_block_s(one)?)));
+        usual.chain(long).sum()
     }
 
     /// Returns the measured duration of a comparison's block, in seconds.
@@ -275,7 +284,16 @@ impl SamplingPlan {
             }
             ComparisonLoad::Timed(LoadKind::Closed { .. }) | ComparisonLoad::Saturated(_) => usual,
             ComparisonLoad::Life(_) => LIFE_S / self.policy.screen_pairs as f64,
-            ComparisonLoad::Fixed(_, seconds) | ComparisonLoad::Workload { seconds, .. } => seconds,
+            ComparisonLoad::Long(_, seconds)
+            | ComparisonLoad::Fixed(_, seconds)
+            | ComparisonLoad::Workload { seconds, .. } => seconds,
         }
+    }
+
+    /// Returns the length of a comparison's long blocks in seconds, or `None` if its usual ones cover most of its scenario.
+    pub(crate) fn long_block_s(&self, spec: &PairedComparison) -> Option<f64> {
+        spec.whole_s
+            .filter(|whole_s| *whole_s > 2.0 * self.block_s(spec))
+            .map(|whole_s| whole_s.min(MAX_LONG_BLOCK_S))
     }
 }

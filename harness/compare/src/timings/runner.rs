@@ -18,7 +18,7 @@ use super::decision::{MeasuredRounds, PairedResult, RoundReadings, decide};
 use super::fresh_files::FreshFiles;
 use super::plan::{ComparisonLoad, PairedComparison, SamplingPlan, Start};
 use super::row_block::Readings;
-use super::{lives, workloads};
+use super::{lives, long_blocks, workloads};
 use crate::request::{BlockLoad, ChildRequest, RowBlock};
 use crate::shift::DecidingStage;
 use crate::sides::{BASE, HEAD, SideSetup};
@@ -61,7 +61,16 @@ pub fn run_comparisons(
     let screened = lives::screen_all(&lives, files, plan);
     let has_suspects = screened.iter().flatten().any(lives::ScreenedLives::has_suspects);
     let for_blocks = if has_suspects { plan.first_half() } else { plan.clone() };
-    let mut of_blocks = run_until_decided(&of_blocks, files, &for_blocks, &progress).into_iter();
+    let mut results = run_until_decided(&of_blocks, files, &for_blocks, &progress);
+
+    let with_long_blocks = of_blocks.iter().filter(|spec| plan.long_block_s(spec).is_some()).count();
+    for (spec, result) in of_blocks.iter().zip(&mut results) {
+        if let Some(long) = long_blocks::lengthened(spec, result, with_long_blocks, &for_blocks) {
+            check_in_long_blocks(long, result, files, &for_blocks, &progress);
+        }
+    }
+    let mut of_blocks = results.into_iter();
+
     if has_suspects {
         progress("side by side: long_life, confirming");
     }
@@ -70,6 +79,33 @@ pub fn run_comparisons(
         .iter()
         .filter_map(|spec| if span_of(spec).is_some() { of_lives.next() } else { of_blocks.next() })
         .collect()
+}
+
+/// Screens a comparison in long blocks, and lets fresh ones decide its suspects.
+fn check_in_long_blocks(
+    long: PairedComparison,
+    result: &mut PairedResult,
+    files: &FreshFiles,
+    plan: &SamplingPlan,
+    progress: &impl Fn(&str),
+) {
+    progress(&format!("side by side: {}, at its full length", long.name));
+    let suspects = CalibratedBlocks::new(&long, files, plan, &[0.0; 2]).and_then(|blocks| {
+        long_blocks::suspects(&long.quantities, |number| blocks.round(last_core(), number, plan.seed))
+    });
+
+    match suspects {
+        Ok(quantities) if quantities.is_empty() => {}
+        Ok(quantities) => {
+            let long = PairedComparison { quantities, ..long };
+            let decided = run_until_decided(&[&long], files, plan, progress).remove(0);
+            long_blocks::overrule(result, &long.quantities, decided);
+        }
+        Err(error) => {
+            let failed = PairedResult { failure: Some(error), ..PairedResult::default() };
+            long_blocks::overrule(result, &long.quantities, failed);
+        }
+    }
 }
 
 /// Records rounds without judging them. Each round has one side for each of `slowdowns`, which are the fractions of CPU
@@ -182,8 +218,11 @@ struct Running<'a> {
 
 impl<'a> Running<'a> {
     fn new(spec: &'a PairedComparison) -> Self {
-        let start =
-            if let ComparisonLoad::Workload { start, .. } = spec.load { start } else { Start::Screening };
+        let start = match spec.load {
+            ComparisonLoad::Workload { start, .. } => start,
+            ComparisonLoad::Long(..) => Start::Suspect,
+            _ => Start::Screening,
+        };
         Running {
             spec,
             rounds: MeasuredRounds::starting(start, spec.quantities.clone()),
@@ -220,7 +259,7 @@ impl<'a> CalibratedBlocks<'a> {
         let with =
             |load| CalibratedBlocks { spec, files, load, burns: vec![0; slowdowns.len()], seed: PLAIN_SEED };
         let kind = match spec.load {
-            ComparisonLoad::Timed(kind) => kind,
+            ComparisonLoad::Timed(kind) | ComparisonLoad::Long(kind, _) => kind,
             ComparisonLoad::Saturated(clients) => LoadKind::Closed { clients },
             ComparisonLoad::Fixed(load, _) => return Ok(with(load)),
             // A workload needs no calibration, and ignores this load.
@@ -390,6 +429,7 @@ mod tests {
             name: name.into(),
             cluster: Scenario::named(BLOCK_SCENARIO),
             load: ComparisonLoad::Timed(LoadKind::Closed { clients: 1 }),
+            whole_s: None,
             quantities: vec![BlockQuantity::CPU.with_min_tolerance(0.03)],
             base,
             head,

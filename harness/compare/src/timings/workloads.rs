@@ -156,6 +156,7 @@ impl Surveyed {
             Workload::Scenario(scenario) => (None, (**scenario).clone()),
         };
         Some(PairedComparison {
+            whole_s: None,
             name: self.workload.row(&sides[HEAD].protocol),
             cluster,
             load: ComparisonLoad::Workload {

@@ -153,7 +153,7 @@ fn grown_in_blocks(pairing: &Pairing, spec: &PairedComparison, result: &PairedRe
     let seconds = seconds_to_sample(cpu_ns)
         .map_or(MAX_PROFILE_S, |seconds| seconds.clamp(MIN_PROFILE_S, MAX_PROFILE_S));
     let load = match spec.load {
-        ComparisonLoad::Timed(load) => BlockLoad::new(load, 0, seconds),
+        ComparisonLoad::Timed(load) | ComparisonLoad::Long(load, _) => BlockLoad::new(load, 0, seconds),
         ComparisonLoad::Saturated(clients) => BlockLoad::Saturated { clients, commits: 0 },
         ComparisonLoad::Life(_) | ComparisonLoad::Fixed(..) | ComparisonLoad::Workload { .. } => return None,
     };
