@@ -1,5 +1,6 @@
 //! A manifest together with its folder. It runs the manifest's commands there, and builds the protocol.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,12 +45,20 @@ impl Located {
         check_script(&words[0], &file)
     }
 
-    /// Returns the files that `command` names: its program, and the arguments that are files.
+    /// Returns the files that `command` names: its program, and the files and programs in its arguments. A wrapper such as `nice`
+    /// has the real program there, and a flag or a shell's script has several names in one argument.
     #[doc(hidden)]
     pub fn named_files(&self) -> Vec<PathBuf> {
         let Some(words) = self.manifest.command() else { return Vec::new() };
-        let arguments = words[1..].iter().map(|word| self.folder.join(word)).filter(|path| path.is_file());
-        self.find_program(words).into_iter().chain(arguments).collect()
+        let is_separator = |letter: char| letter.is_whitespace() || "=:,;'\"".contains(letter);
+        let names = words[1..].iter().flat_map(|word| word.split(is_separator).chain([word.as_str()]));
+
+        let mut files: BTreeSet<PathBuf> = self.find_program(words).into_iter().collect();
+        for name in names {
+            let file = Some(self.folder.join(name)).filter(|path| path.is_file());
+            files.extend(file.or_else(|| self.find_program(&[name.into()])));
+        }
+        files.into_iter().collect()
     }
 
     /// Returns the file of a command's program.
@@ -189,6 +198,16 @@ mod tests {
 
     fn tunable(name: &str, range: &str, default: &str) -> String {
         format!("[[tunable]]\nname = \"{name}\"\nabout = \"\"\nrange = {range}\ndefault = {default}\n")
+    }
+
+    #[test]
+    fn files_are_found_in_flags_and_behind_wrappers() {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
+        let command = format!("['env', 'sh', '-c', 'cat --config={}']", file.display());
+        let named = located(&[TOP, REPLICA].concat().replace("[\"true\"]", &command)).unwrap().named_files();
+
+        let names: BTreeSet<_> = named.iter().filter_map(|path| path.file_name()?.to_str()).collect();
+        assert_eq!(names, ["Cargo.toml", "cat", "env", "sh"].into());
     }
 
     #[test]
