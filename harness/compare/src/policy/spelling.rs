@@ -91,7 +91,8 @@ fn unknown_benchmark(rule: &PolicyRule, benchmarks: &[&str]) -> Option<String> {
 
 fn unknown_metric(pattern: &str) -> Option<String> {
     if can_name_metric(pattern) {
-        return None;
+        let (typed, meant) = misspelt_word(pattern)?;
+        return Some(format!("no metric has the word `{typed}`; did you mean `{meant}`?"));
     }
 
     // A report calls a metric by its words, such as `bytes sent`.
@@ -117,6 +118,24 @@ fn can_name_metric(pattern: &str) -> bool {
     }
 }
 
+/// Returns a word of a pattern that is one slip away from a word of the metrics, and that word. Only a pattern with an open
+/// end needs this, and any other unknown word in it may be the name of an episode or a topology.
+fn misspelt_word(pattern: &str) -> Option<(&str, &'static str)> {
+    /// Shorter words are too near to each other.
+    const MIN_LETTERS: usize = 5;
+
+    let words = || Quantity::all().flat_map(|quantity| quantity.name.split('_'));
+    let is_slip = |typed: &str, word: &str| {
+        let begins_alike = typed.chars().next() == word.chars().next();
+        word.len() >= MIN_LETTERS && begins_alike && strsim::damerau_levenshtein(typed, word) == 1
+    };
+    let is_known =
+        |typed: &&str| words().any(|word| word.contains(typed) || typed.strip_suffix('s') == Some(word));
+
+    let mut unknown = pattern.strip_suffix('*')?.split(['*', '_']).filter(|typed| !is_known(typed));
+    unknown.find_map(|typed| Some((typed, words().find(|word| is_slip(typed, word))?)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -136,6 +155,8 @@ mod tests {
             ("metric = 'bytes sent'", "did you mean `total_sent_bytes`?"),
             ("metric = 'respnse_ns_p99'", "`response_ns_p99`"),
             ("metric = '*_mesages_per_commit'", "`messages_per_commit`"),
+            ("metric = 'mesages*'", "did you mean `messages`?"),
+            ("metric = '*_byts_*'", "did you mean `bytes`?"),
             ("scenario = 'snapshots'", "did you mean `snapshot`?"),
             ("scenario = 'zzz*'", "`files` of [scenarios]"),
             ("protocol = 'raft_rs'", "did you mean `raft-rs`?"),
@@ -154,6 +175,8 @@ mod tests {
             "metric = 'lan_*_clients_64_messages_per_commit'",
             "metric = '*_outside_stalls'",
             "metric = 'crash_leader_*'",
+            "metric = '*_replicas_3_clients_*'",
+            "metric = 'batch_loss_*'",
             "metric = 'cpu_ns_per_commit_over_tcp'",
             "scenario = 'mine/raft-rs:log'",
             "scenario = 'instructions/record'",
