@@ -28,7 +28,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use consensus_bench_run::place::is_server;
+use consensus_bench_run::place::{is_server, typed_arguments};
 
 use baseline::BaselineCommand;
 use calibrate::CalibrateCommand;
@@ -285,12 +285,28 @@ fn play_planted_role() -> Option<ExitCode> {
 
 /// Parses this process's arguments, or exits.
 fn match_arguments(definition: &clap::Command) -> clap::ArgMatches {
-    let matches = definition.clone().try_get_matches().unwrap_or_else(exit_with_message);
+    let matches = definition.clone().try_get_matches().inspect_err(write_owed_reports);
+    let matches = matches.unwrap_or_else(exit_with_message);
     if let Some(input) = replaced_input(definition, &matches) {
         let why = format!("--output would replace the input {}: name another file", input.display());
         std::process::exit(report_failure(Failure::usage(printable(&why))).into());
     }
     matches
+}
+
+/// Replaces the reports of an earlier comparison if the command line of this one is not valid.
+fn write_owed_reports(error: &clap::Error) {
+    let arguments = typed_arguments();
+    if !error.use_stderr() || !arguments.iter().any(|argument| argument == "gate" || argument == "compare") {
+        return;
+    }
+
+    let owed = OwedReports::among(&arguments);
+    owed.clear().unwrap_or_else(|failure| _ = report_failure(failure));
+    let text = error.to_string();
+    owed.write_failure(&Failure::usage(
+        text.lines().next().unwrap_or_default().trim_start_matches("error: "),
+    ));
 }
 
 /// Returns the file that a subcommand is told both to read and to write.

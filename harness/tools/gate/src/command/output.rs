@@ -72,6 +72,16 @@ pub struct OwedReports {
 }
 
 impl OwedReports {
+    /// Returns the files that `--write` names in a command line that is not valid as a whole.
+    pub fn among(arguments: &[String]) -> OwedReports {
+        let apart = arguments.windows(2).filter(|pair| pair[0] == "--write").map(|pair| pair[1].as_str());
+        let joined = arguments.iter().filter_map(|argument| argument.strip_prefix("--write="));
+        OwedReports {
+            files: apart.chain(joined).filter_map(|value| value.parse().ok()).collect(),
+            base: None,
+        }
+    }
+
     /// Creates the folders of the files and removes earlier reports. A bad path is thus found before minutes of judging, and a
     /// command that is killed leaves no outdated verdict behind.
     pub fn clear(&self) -> Result<(), Failure> {
