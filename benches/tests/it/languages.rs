@@ -171,14 +171,51 @@ fn a_library_that_both_sides_import_from_one_place_gets_no_verdict_if_it_is_edit
     place.commit();
     assert!(place.says(&gate).starts_with("Passed"));
 
-    edit(&place, "src/library/__init__.py", "1", "5");
-    place.commit();
-    let output = place.run(&gate);
-    let said = (text(&output.stdout) + &text(&output.stderr)).replace("\n  ", " ");
-    assert!(
-        !output.status.success() && said.contains("the change edits `library`, but both sides import it"),
-        "{said}"
+    // An extension's source can be anywhere.
+    for (file, content) in [("src/library/__init__.py", "COPIES = 5\n"), ("core.c", "int copies = 5;\n")] {
+        std::fs::write(place.path().join(file), content).unwrap();
+        place.commit();
+
+        let output = place.run(&gate);
+        let said = (text(&output.stdout) + &text(&output.stderr)).replace("\n  ", " ");
+        assert_eq!(output.status.code(), Some(5), "{said}");
+        assert!(said.contains("the change edits `library`, but both sides import it"), "{said}");
+    }
+}
+
+#[test]
+fn a_program_that_both_sides_install_in_one_place_gets_no_verdict() {
+    skip::unless!(has_python());
+    let place = gated_example();
+    let shared = tempfile::tempdir().unwrap();
+    let installed = shared.path().join("installed.py").display().to_string();
+    edit(&place, "protocol.toml", "\"main.py\"]", &format!("'main.py', '--copy={installed}']"));
+    edit(
+        &place,
+        "protocol.toml",
+        "[replica]",
+        &format!("build = ['cp', 'main.py', '{installed}']\n[replica]"),
     );
+    place.git("init --quiet");
+    place.commit();
+
+    edit(&place, "main.py", "PRIMARY = 0", "PRIMARY = 0 + 0");
+    place.commit();
+    let output = place.run(&format!("gate --protocol {MANIFEST} --tier paired --base HEAD^"));
+    let said = text(&output.stdout) + &text(&output.stderr);
+    assert_eq!(output.status.code(), Some(5), "{said}");
+    assert!(said.contains("the manifest's `build` replaces"), "{said}");
+}
+
+#[test]
+fn a_wrong_flag_replaces_the_reports_of_an_earlier_pass() {
+    let place = Place::new();
+    let comment = place.path().join("comment.md");
+    std::fs::write(&comment, "Passed").unwrap();
+
+    assert_eq!(place.run("gate --tier exatc --write markdown=comment.md").status.code(), Some(2));
+    let written = std::fs::read_to_string(comment).unwrap();
+    assert!(written.contains("No verdict") && written.contains("exatc"), "{written}");
 }
 
 #[test]

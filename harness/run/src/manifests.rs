@@ -5,11 +5,11 @@ use std::path::Path;
 
 use consensus_bench_data::text;
 use consensus_bench_process::named_manifests::{self, NamedManifest};
-pub(crate) use protocol_manifest::Located;
 use protocol_manifest::{Manifest, Slip};
 
 use crate::suite::Suite;
 
+pub use protocol_manifest::Located;
 pub use protocol_program::PYTHON_HOOK_VARIABLE;
 
 const MAX_FILE_BYTES: u64 = 1 << 20;

@@ -87,7 +87,9 @@ impl GateError {
             | GateError::Scenario(_) => EXIT_USAGE,
             GateError::Source(SourceError::NoCommit { .. } | SourceError::Dirty { .. }) => EXIT_USAGE,
             GateError::Source(SourceError::Build { name, .. }) if name.starts_with(BASE) => EXIT_BASELINE,
-            GateError::Source(SourceError::SharedLibrary { .. }) => EXIT_BASELINE,
+            GateError::Source(SourceError::SharedLibrary { .. } | SourceError::SharedProgram { .. }) => {
+                EXIT_BASELINE
+            }
             GateError::NothingToCompare(_) | GateError::InstructionsOfBase(_) => EXIT_BASELINE,
             GateError::Interrupted => EXIT_INTERRUPTED,
             GateError::Store(error) => exit_code_of(error),

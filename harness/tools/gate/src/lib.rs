@@ -40,6 +40,7 @@ pub(crate) mod paired;
 mod panic_places;
 mod program_counts;
 mod prove;
+mod python_library;
 mod reach;
 mod record;
 mod run;

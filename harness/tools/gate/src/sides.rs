@@ -18,7 +18,6 @@ use consensus_bench_store::{Store, are_stripped_identical, write_stripped};
 
 use crate::commits::Commits;
 use crate::error::GateError;
-use crate::manifests;
 use crate::options::{BASE, FOLDER, GateOptions, HEAD, target_dir};
 use crate::reach;
 use crate::reach::SourceChange;
@@ -29,6 +28,7 @@ use crate::source::metadata::Metadata;
 use crate::source::neighbours::NeighbourLinks;
 use crate::source::running::WorkingBuild;
 use crate::source::{SourceError, Worktree, dependencies};
+use crate::{manifests, python_library};
 use consensus_bench_compare::policy::{BuildPolicy, Policy};
 
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -330,8 +330,10 @@ impl<'a> Checkouts<'a> {
         manifests::write_beside(&program, &manifests)?;
 
         if side == BASE && !manifests.is_empty() {
-            let changed = self.commits.changed_code().unwrap_or_default();
-            manifests::refuse_shared_library(&program, &manifests, &tree.top, &changed)?;
+            let files = &self.commits.changed_code().unwrap_or_default();
+            let change =
+                python_library::Change { repository: &head.repository.root, checkout: &tree.top, files };
+            python_library::refuse_shared(&program, &manifests, &change)?;
         }
         Ok(Some(BuiltSide { made, program, manifests }))
     }

@@ -71,6 +71,10 @@ pub enum SourceError {
     #[error("the change edits `{library}`, but both sides import it from {}; install it for each side with `build` in the \
         manifest, as docs/guides/other-languages.md shows", path.display())]
     SharedLibrary { library: String, path: PathBuf },
+    /// The builds of both sides install a file in one place.
+    #[error("the manifest's `build` replaces {}, so both sides would run one version; let it install into the manifest's \
+        folder, and name that file in `command`", path.display())]
+    SharedProgram { path: PathBuf },
     /// The build did not produce the expected program.
     #[error("{name} built no {}", program.display())]
     NoProgram {
