@@ -172,8 +172,8 @@ fn invalid_input_gets_one_line_and_its_exit_code() {
     assert!(comment.contains("No verdict") && comment.contains("nowhere.toml"), "{comment}");
     std::fs::remove_file(repository.path().join("comment.md")).unwrap();
     expect("--tier exact --protocol zab,raft-rs", 2, "no protocol `zab`");
-    repository.write("other.toml", "[[rule]]\ntier = \"exact\"\nmetric = \"mesages*\"\neffect = \"warn\"");
-    expect("--tier exact --policy other.toml", 2, "rule 1: tier exact has no metric `mesages*`");
+    repository.write("other.toml", "[[rule]]\ntier = \"exact\"\nmetric = \"nowhere_*\"\neffect = \"warn\"");
+    expect("--tier exact --policy other.toml", 2, "rule 1: tier exact has no metric `nowhere_*`");
     repository.write("other.toml", "[exact]\nscenarios = [\"costs\"]");
     expect("--tier exact --policy other.toml", 2, "no scenario `costs`");
     repository.write("other.toml", "[[rule]]\nprotocol = \"no-such\"\neffect = \"warn\"");

@@ -34,6 +34,9 @@ keep_default_rules = true
 files = ["../scenarios.toml"]
 [exact]
 scenarios = ["counted"]
+# A likely loss gets three times as many pairs, so this shortens only the quantities that are merely noisy.
+[paired]
+confirm_pairs = 10
 "#;
 
 #[derive(Clone, Copy, Debug, PartialEq)]

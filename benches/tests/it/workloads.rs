@@ -84,7 +84,7 @@ fn an_own_scenario_with_reads_is_run_and_compared_in_each_mode() {
          replicas = [3]\nclients = [1]\ncommits = 20\nrecovery = false",
     );
     let policy = "scenarios.files = ['own.toml']\npaired.effect = 'ignore'\ninstructions.effect = 'ignore'\nrule = [\
-                  { scenario = 'mine/raft-rs:log', effect = 'ignore' }, { scenario = 'mine', metric = 'mesages*', tolerance = 0.5 }]";
+                  { scenario = 'mine/raft-rs:log', effect = 'ignore' }, { scenario = 'mine', metric = 'nowhere_*', tolerance = 0.5 }]";
     std::fs::write(place.path().join("policy.toml"), policy).unwrap();
     assert!(place.says("run --file own.toml --scenario mine/raft-rs").contains("raft-rs:lease"));
     let grid = place.says("compare raft-rs raft-rs --scenario mine --policy policy.toml --verbose");
