@@ -5,6 +5,7 @@
 //! pass rounds to that judge that were measured in another way.
 
 mod block;
+mod calibrated_blocks;
 mod decision;
 mod fresh_files;
 pub mod fresh_life;
@@ -20,8 +21,9 @@ mod verdicts;
 pub mod workloads;
 
 pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, NamedBlocks, pairs_of};
+pub use calibrated_blocks::ROW_BLOCK_TIMEOUT;
 pub use decision::{PairedResult, RoundReadings, decide_fresh, replay};
 pub use plan::{ComparisonLoad, PairedComparison, SamplingPlan, SamplingPolicy, Start};
 pub use quantity::BlockQuantity;
 pub use row_block::{Readings, WARM_UP_SHARE, measure_row_block, open_loop};
-pub use runner::{ROW_BLOCK_TIMEOUT, record_rounds, run_comparisons};
+pub use runner::{record_rounds, run_comparisons};
